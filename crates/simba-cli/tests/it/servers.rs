@@ -3,6 +3,7 @@
 mod banner;
 mod blocked;
 mod five_views;
+mod guests;
 mod hidden_procedures;
 mod hosts;
 mod many_names;

@@ -10,9 +10,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use simba_backend::{Finding, Level, MissingObjects};
 
-/// The row `revision` of `simba_meta`, which each `revision.sql` writes. Raise it with each change of a
-/// script, so that nodes install the change. Unlike another schema version, a higher revision is accepted.
-const REVISION: u32 = 1;
+/// The routines that the token floors have added, and those that they have changed. A store of 0.2.0 works
+/// without the floors.
+const ADDED_FOR_FLOORS: [&str; 4] =
+    ["simba_server", "simba_floors", "simba_next_token", "simba_check_sequence"];
+#[cfg(any(feature = "postgres", feature = "mysql"))]
+pub(crate) const CHANGED_FOR_FLOORS: [&str; 8] = [
+    "simba_acquire",
+    "simba_acquire_one",
+    "simba_take_released",
+    "simba_queue_acquire_one",
+    "simba_key_create",
+    "simba_key_acquire",
+    "simba_take",
+    "simba_keyed_acquire",
+];
 
 /// The tables that a store of an earlier release may never have had.
 const LATER_TABLES: [&str; 3] = ["simba_queue", "simba_record", "simba_key_count"];
@@ -46,6 +58,13 @@ pub(crate) fn objects(file: &'static str) -> impl Iterator<Item = Object> {
         let name = words.find(|word| word.starts_with("simba_"))?;
         Some(Object { kind, name, sql })
     })
+}
+
+/// The row `revision` of `simba_meta` that a script writes. Raise it with each change of the script, so that
+/// nodes install the change. Unlike another schema version, a higher revision is accepted.
+fn revision_of(script: &str) -> u32 {
+    let number = script.rsplit_once("('revision', '").and_then(|(_, rest)| rest.split('\'').next());
+    number.and_then(|number| number.parse().ok()).unwrap_or(0)
 }
 
 pub(crate) fn describe(missing: &[Object]) -> MissingObjects {
@@ -141,22 +160,52 @@ impl Inventory {
         objects(script).filter(|object| !self.has(object.name)).collect()
     }
 
+    /// What it lacks and cannot work without.
+    pub(crate) fn needs(&self, script: &'static str) -> Vec<Object> {
+        let mut lacking = self.lacks(script);
+        lacking.retain(|object| self.has_floors() || !ADDED_FOR_FLOORS.contains(&object.name));
+        lacking
+    }
+
+    /// Whether the routines with the token floors were installed.
+    pub(crate) fn has_floors(&self) -> bool {
+        self.meta.keys().any(|key| key.starts_with("floor_"))
+    }
+
+    /// The doctor's finding about a complete store without them.
+    #[cfg(any(feature = "postgres", feature = "mysql"))]
+    pub(crate) fn without_floors(&self, script: &'static str, advice: &str) -> Option<Finding> {
+        let text = "Simba's routines are those of an earlier release, so tokens can repeat after a failover that loses writes";
+        let is_complete = self.meta.contains_key("schema") && self.needs(script).is_empty();
+        (is_complete && !self.has_floors()).then(|| Finding::new(Level::Warn, text, advice))
+    }
+
     /// It is 0 up to 0.1.10.
     pub(crate) fn revision(&self) -> u32 {
         self.meta.get("revision").and_then(|text| text.parse().ok()).unwrap_or(0)
     }
 
-    pub(crate) fn is_behind(&self) -> bool {
-        self.revision() < REVISION
+    pub(crate) fn is_behind(&self, script: &str) -> bool {
+        self.revision() < revision_of(script)
     }
 
-    /// Whether a node may upgrade the store. One that lacks what every release has created is damaged, or
-    /// is being restored, and needs an operator.
+    /// Whether a node may upgrade the store. One that lacks what its release has created is damaged, or is
+    /// being restored, and needs an operator.
     pub(crate) fn is_upgradable(&self, script: &'static str) -> bool {
         let came_later = |object: &Object| {
-            object.is_required() && (object.kind != "table" || LATER_TABLES.contains(&object.name))
+            self.revision() == 0
+                && object.is_required()
+                && (object.kind != "table" || LATER_TABLES.contains(&object.name))
         };
-        self.is_behind() && self.lacks(script).iter().all(came_later)
+        self.is_behind(script) && self.needs(script).iter().all(came_later)
+    }
+
+    /// The [outdated](Self::outdated) routines that fail a check.
+    #[cfg(any(feature = "postgres", feature = "mysql"))]
+    pub(crate) fn wrong(&self, script: &'static str) -> Vec<Object> {
+        let mut outdated = self.outdated(script);
+        outdated.retain(|object| self.has_floors() || !CHANGED_FOR_FLOORS.contains(&object.name));
+        outdated
     }
 
     /// The routines that differ from the script's in more than comments and whitespace, unless they belong to
@@ -169,7 +218,8 @@ impl Inventory {
         let differs = |object: &Object| {
             self.bodies.get(object.name).is_some_and(|body| !code(object.sql).contains(&code(body)))
         };
-        objects(script).filter(|object| self.revision() <= REVISION && differs(object)).collect()
+        let is_later = self.revision() > revision_of(script);
+        objects(script).filter(|object| !is_later && differs(object)).collect()
     }
 
     /// The statements that precede a repair if the store has forgotten who owns what. Running nodes notice

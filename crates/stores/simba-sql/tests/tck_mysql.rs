@@ -56,7 +56,10 @@ const MISTAKES: &[Mistake] = &[
     ),
     (
         "the token is not raised",
-        &[("set token = token + 1, session = p_session", "set session = p_session")],
+        &[(
+            "update simba_lease set token = greatest(token + 1,",
+            "update simba_lease set token = greatest(token,",
+        )],
         "C6_tokens_rise_over_release_expiry_and_close",
     ),
     (
@@ -106,7 +109,7 @@ const MISTAKES: &[Mistake] = &[
     ),
     (
         "one lease is taken with the token it had",
-        &[("select token + 1 into v_token", "select token into v_token")],
+        &[("select greatest(token + 1,", "select greatest(token,")],
         "C6_tokens_rise_over_release_expiry_and_close",
     ),
     (

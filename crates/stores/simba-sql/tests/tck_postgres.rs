@@ -65,8 +65,8 @@ const MISTAKES: &[Mistake] = &[
     (
         "the token is not raised",
         &[
-            ("set token = token + 1, session = p_session", "set session = p_session"),
-            ("set token = l.token + 1, session = p_session", "set session = p_session"),
+            ("set token = simba_next_token(token), session = p_session", "set session = p_session"),
+            ("set token = simba_next_token(l.token), session = p_session", "set session = p_session"),
         ],
         "C6_tokens_rise_over_release_expiry_and_close",
     ),
@@ -102,7 +102,10 @@ const MISTAKES: &[Mistake] = &[
     ),
     (
         "the triggers do not count",
-        &[("insert into simba_meta", "alter table simba_lease disable trigger all;\ninsert into simba_meta")],
+        &[(
+            "insert into simba_meta as m",
+            "alter table simba_lease disable trigger all;\ninsert into simba_meta as m",
+        )],
         "C8_a_change_by_hand_raises_the_version",
     ),
     (

@@ -131,9 +131,7 @@ fn on_postgres_a_sequence_that_went_back_is_found_and_advanced() {
     let highest = token(&mut console, key);
 
     sql(restart);
-    console.expect(&["run", "account", "--key=ada", "--", "true"], 0, "went back");
     console.expect(&["schema", "check"], 0, "went back");
-    console.expect(APPLY, 0, "tokens raise");
     assert!(token(&mut console, key) > highest);
     assert!(!warnings(&mut console).contains("went back"));
 }

@@ -58,9 +58,11 @@ fn the_grants_name_every_object_that_has_privileges() {
 fn each_script_records_the_revision_last() {
     for sql in SCHEMAS {
         let (_, last) = sql.rsplit_once("\n\n").unwrap();
-        assert!(last.contains(&format!("('revision', '{REVISION}')")), "{last}");
+        assert!(revision_of(last) > 0, "{last}");
     }
-    assert!(mysql::schema::RECORD_REVISION.contains(&format!("greatest(value + 0, {REVISION})")));
+
+    let revision = revision_of(mysql::schema::sql());
+    assert!(mysql::schema::RECORD_REVISION.contains(&format!("greatest(value + 0, {revision})")));
 }
 
 #[test]

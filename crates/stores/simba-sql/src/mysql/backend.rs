@@ -3,10 +3,10 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use simba_backend::{
-    AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, Examination, Failure, FencingToken,
-    Finding, Forced, Grant, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery, Listing, Opened, Owner,
-    PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport,
-    Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
+    AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, ConnectionUse, Examination, Failure,
+    FencingToken, Finding, Forced, Grant, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery, Listing,
+    Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite,
+    ReleaseReport, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
 };
 use simba_connect::{
     Connector, Deadline, Stays, Tls, after_password, again_if_cut, lease_micros, new_session_id, next_token,
@@ -126,6 +126,7 @@ impl Backend for MysqlBackend {
         profile.polls_awaited = self.config().broadcast;
         profile.blocks_releases = true;
         profile.has_unqueued_waiters = true;
+        profile.keeps_connections = true;
         profile
     }
 
@@ -170,6 +171,20 @@ impl Backend for MysqlBackend {
 
     async fn redial(&self, _limit: Duration) -> Result<(), Failure> {
         self.0.pool.connector().link().dialer().redial();
+        Ok(())
+    }
+
+    async fn connection_use(
+        &self,
+        _: SessionId,
+        _: &LeaseName,
+        limit: Duration,
+    ) -> Result<ConnectionUse, Failure> {
+        doctor::connection_use(&self.0.pool, limit).await
+    }
+
+    async fn disconnect(&self, _limit: Duration) -> Result<(), Failure> {
+        self.0.pool.connector().link().disconnect().await;
         Ok(())
     }
 

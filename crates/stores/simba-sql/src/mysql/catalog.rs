@@ -5,7 +5,7 @@ use mysql_async::Row;
 
 use super::{login::ResultSets, schema};
 use crate::inventory::{
-    Inventory, Object, is_relevant,
+    Inventory, Object, is_relevant, objects,
     requirements::{self, Fact, Flaw, table_literals},
 };
 
@@ -53,6 +53,14 @@ pub(crate) fn missing(found: &Inventory) -> Vec<Object> {
         missing.push(index);
     }
     missing
+}
+
+/// Whether a procedure has survived a table that is created before it. An installation that was interrupted
+/// leaves no such store, but a migration tool does, and the forgotten owners may still be working.
+pub(crate) fn has_dropped_tables(found: &Inventory) -> bool {
+    objects(schema::sql())
+        .skip_while(|object| object.kind != "table" || found.has(object.name))
+        .any(|object| object.kind == "procedure" && found.has(object.name))
 }
 
 fn is_ours() -> String {

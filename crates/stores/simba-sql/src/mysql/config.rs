@@ -1,12 +1,9 @@
 //! The configuration of a store.
 
-use std::{panic::AssertUnwindSafe, sync::Arc};
+use std::sync::{Arc, atomic::AtomicBool};
 
-use parking_lot::Mutex;
 use simba_backend::Namespace;
 use simba_connect::{Destination, Endpoint, Password, Tls, credentials::PasswordSource};
-
-use super::open::TlsOffer;
 
 /// The configuration of a MySQL or MariaDB store. Its `Debug` output shows no password.
 ///
@@ -30,8 +27,8 @@ pub struct MysqlConfig {
     pub(crate) tls: Option<Tls>,
     /// Whether a server without TLS is accepted too.
     pub(crate) tls_is_optional: bool,
-    /// What the logins to `server` have found, if TLS is optional.
-    pub(crate) tls_offer: Arc<AssertUnwindSafe<Mutex<TlsOffer>>>,
+    /// Whether a login has found that `server` offers TLS.
+    pub(crate) offers_tls: Arc<AtomicBool>,
     pub(crate) namespace: Option<Namespace>,
     pub(crate) create: bool,
     pub(crate) terminate: bool,
@@ -52,7 +49,7 @@ impl MysqlConfig {
             password: _,
             password_source: _,
             tls_is_optional: _,
-            tls_offer: _,
+            offers_tls: _,
             create: _,
             terminate: _,
             broadcast: _,

@@ -11,7 +11,7 @@
 
 use std::{iter::once, sync::Arc, time::Duration};
 
-use mysql_async::{Conn, Error, prelude::Queryable};
+use mysql_async::{Error, prelude::Queryable};
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_connect::{Connector, Counted, Deadline, Demand, Link, Pool};
 use tokio::{runtime::Handle, time::timeout_at};
@@ -21,6 +21,7 @@ use super::{
     failure::{DEMOTED, during, is_blocked, is_ordinary},
     login::{self, HAS_BECOME_READ_ONLY, ResultSets, Server, log_in, read_only},
     privileges::quoted,
+    quitting::QuittingConn,
     tables, throttle,
 };
 
@@ -49,7 +50,7 @@ pub(crate) struct MysqlConnector {
 impl MysqlConnector {
     pub(crate) fn new(config: MysqlConfig) -> Self {
         let alone = |server| {
-            Arc::new(MysqlConfig { server, others: Vec::new(), tls_offer: Arc::default(), ..config.clone() })
+            Arc::new(MysqlConfig { server, others: Vec::new(), offers_tls: Arc::default(), ..config.clone() })
         };
         let hosts = once(&config.server).chain(&config.others).cloned().map(alone).collect();
         Self { config, hosts, link: Link::default() }
@@ -105,7 +106,7 @@ impl Connector for MysqlConnector {
 
 /// Closes when this is dropped.
 pub(crate) struct OpenConnection {
-    conn: Conn,
+    conn: QuittingConn,
     server: Arc<Server>,
     host: Arc<MysqlConfig>,
     /// The current limit of a wait for a lock, in seconds.

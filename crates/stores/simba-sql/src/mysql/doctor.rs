@@ -2,7 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use simba_backend::{Cause, Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise};
+use simba_backend::{
+    Cause, ConnectionUse, Examination, Failure, Finding, Level, SchemaState, Survives, TokenPromise,
+};
 use simba_connect::{
     CertificateCheck, Connector, Deadline, Demand, Endpoint, Link, Need, Purpose, clock_findings, round_trip,
     with_host_roles,
@@ -54,6 +56,7 @@ async fn examine_store(pool: &ConnectionPool, limit: Duration) -> Result<Examina
         None => examine_server(pool, deadline).await.unwrap_or_else(Examination::from),
     };
     examination.findings.extend(flaws);
+    examination.findings.extend(inventory.without_floors(schema::sql(), repair::REPLACE_PROCEDURES));
     examination.findings.extend(inventory.migration_tools(MOVE_AWAY));
     Ok(examination)
 }
@@ -110,6 +113,20 @@ const COUNT: &str = "\
 select 'leases', count(*) from simba_lease \
 union all select 'sessions', count(*) from simba_session where lease_us > 0 and expires_us > unix_timestamp(sysdate(6)) * 1000000 \
 union all select 'over', count(*) from simba_session where lease_us > 0 and expires_us <= unix_timestamp(sysdate(6)) * 1000000";
+
+/// The session's `max_user_connections` is the limit of its account, or 0.
+const CONNECTIONS: &str = "\
+show global status like 'Threads_connected'; \
+select 'max', @@max_connections union all select 'own_max', @@max_user_connections \
+union all select 'own', count(*) from information_schema.processlist \
+    where @@max_user_connections > 0 and user = substring_index(user(), '@', 1)";
+
+pub(crate) async fn connection_use(pool: &ConnectionPool, limit: Duration) -> Result<ConnectionUse, Failure> {
+    let facts = pairs(pool, CONNECTIONS, limit).await?;
+    let percent =
+        |used, max| (100 * facts.number(used)).checked_div(facts.number(max)).unwrap_or(0).unsigned_abs();
+    Ok(ConnectionUse::new(percent("threads_connected", "max").max(percent("own", "own_max")), None))
+}
 
 async fn pairs(pool: &ConnectionPool, question: &str, limit: Duration) -> Result<Facts, Failure> {
     let results = run(pool, question.to_owned(), Access::Read, limit).await?;
@@ -198,8 +215,8 @@ fn promise(facts: &Facts) -> TokenPromise {
 
     TokenPromise {
         survives: Survives::Crash,
-        reason: "the server writes each token to disk before it replies; a failover may lose the most recent ones, even with \
-            semi-synchronous replication, which stops waiting after a timeout"
+        reason: "the server writes each token to disk before it replies; a failover may lose the most recent grants and give a lease two \
+            owners, even with semi-synchronous replication, which stops waiting after a timeout"
             .into(),
         advice: "to survive a failover, use a Galera cluster, or PostgreSQL with a synchronous standby".into(),
     }

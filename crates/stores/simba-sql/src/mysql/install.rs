@@ -13,10 +13,11 @@ use super::{
     catalog::{self, LIST_META, list_objects},
     login::run,
     privileges::{MAY_CREATE, quoted},
+    quitting::QuittingConn,
     schema,
     tables::MOVE_AWAY,
 };
-use crate::inventory::Object;
+use crate::inventory::{CHANGED_FOR_FLOORS, Inventory, Object, objects};
 
 /// The limit for an installation, however long the caller waits. Each of its statements syncs the disk.
 const INSTALLING: Duration = Duration::from_secs(300);
@@ -25,7 +26,7 @@ const INSTALLING: Duration = Duration::from_secs(300);
 /// start it again. So a separate task goes on after the call was given up, and the next call finds the schema
 /// or waits for the lock, which the end of the connection releases.
 pub(crate) async fn install(
-    mut conn: Counted<Conn>,
+    mut conn: Counted<QuittingConn>,
     is_operator: bool,
     deadline: Deadline,
 ) -> Result<(), Error> {
@@ -54,7 +55,8 @@ async fn complete(conn: &mut Conn, is_operator: bool) -> Result<(), Error> {
     let missing = catalog::missing(&found);
     let is_new = !found.has_part_of(schema::sql(), schema::VERSION);
     let lacking = if is_new { found.lacks(schema::sql()) } else { missing.clone() };
-    if lacking.is_empty() && !found.is_behind() && !is_operator {
+    let has_nothing_to_do = lacking.is_empty() && !found.is_behind(schema::sql());
+    if !is_operator && (has_nothing_to_do || catalog::has_dropped_tables(&found)) {
         return Ok(());
     }
 
@@ -64,8 +66,13 @@ async fn complete(conn: &mut Conn, is_operator: bool) -> Result<(), Error> {
     statements.extend(lacking.iter().map(|object| statement(object).to_owned()));
     run(conn, statements.join(";\n")).await?;
 
-    for procedure in found.outdated(schema::sql()) {
-        replace(conn, &procedure, is_operator).await?;
+    // The later procedures rely on the earlier ones.
+    let mut is_current = true;
+    for procedure in to_replace(&found) {
+        is_current = is_current && replace(conn, &procedure, is_operator).await?;
+    }
+    if is_current {
+        conn.query_drop(schema::RECORD_FLOORS).await?;
     }
     conn.query_drop(schema::RECORD_REVISION).await?;
 
@@ -75,24 +82,34 @@ async fn complete(conn: &mut Conn, is_operator: bool) -> Result<(), Error> {
     Ok(())
 }
 
+/// The server may hide the texts of the procedures. Those of a store without floors are outdated all the same.
+fn to_replace(found: &Inventory) -> Vec<Object> {
+    let outdated = found.outdated(schema::sql());
+    let is_outdated = |name: &str| {
+        let is_hidden = found.has(name) && !found.bodies.contains_key(name);
+        outdated.iter().any(|object| object.name == name)
+            || (is_hidden && !found.has_floors() && CHANGED_FOR_FLOORS.contains(&name))
+    };
+    objects(schema::sql()).filter(|object| is_outdated(object.name)).collect()
+}
+
 /// Only the `mysql` prompt knows delimiters, not the server.
 fn statement(object: &Object) -> &'static str {
     object.sql.trim_end_matches([';', '$'])
 }
 
-/// Replaces a procedure of 0.1.3 or earlier, and keeps its grants. Give a procedure that
-/// changes from now on a new name.
+/// Replaces a procedure, and keeps its grants. Returns whether it has.
 ///
 /// MySQL can only drop it, which fails the calls of that moment and deletes the grants. So only an operator
 /// does that, and only one who may read the grants and repeat them.
-async fn replace(conn: &mut Conn, procedure: &Object, is_operator: bool) -> Result<(), Error> {
+async fn replace(conn: &mut Conn, procedure: &Object, is_operator: bool) -> Result<bool, Error> {
     let create = statement(procedure);
     let is_mariadb = conn.query_first("select 0 /*M! + 1 */").await? == Some(1);
     if is_mariadb {
-        return conn.query_drop(create.replacen("create", "create or replace", 1)).await;
+        return conn.query_drop(create.replacen("create", "create or replace", 1)).await.map(|()| true);
     }
     if !is_operator {
-        return Ok(());
+        return Ok(false);
     }
 
     let name = procedure.name;
@@ -110,9 +127,11 @@ async fn replace(conn: &mut Conn, procedure: &Object, is_operator: bool) -> Resu
         run(conn, format!("{grants} do 0")).await.map(|_| grants)
     };
     match proved.await {
-        Ok(grants) => run(conn, format!("drop procedure {name}; {create}; {grants} do 0")).await.map(drop),
+        Ok(grants) => {
+            run(conn, format!("drop procedure {name}; {create}; {grants} do 0")).await.map(|_| true)
+        }
         // `simba schema apply` reports what is left.
-        Err(Error::Server(_)) => Ok(()),
+        Err(Error::Server(_)) => Ok(false),
         Err(error) => Err(error),
     }
 }

@@ -32,6 +32,9 @@ begin
     declare exit handler for sqlexception begin rollback; resignal; end;
     -- A user who could not release the keys must not get them.
     delete from simba_lease where false;
+    if not (@simba_floors_read <=> concat(unix_timestamp(), database())) then
+        call simba_take(null, null, v_won);
+    end if;
     start transaction;
     call simba_live(p_session, v_version, v_lease_us, v_expires_us);
     if v_version is null then
@@ -44,7 +47,8 @@ begin
             set v_now = cast(unix_timestamp(sysdate(6)) * 1000000 as signed);
             if v_is_free then
                 set v_family = substring_index(v_name, '=', 1), v_before = v_won;
-                insert into simba_lease (name, token, acquired_us) values (v_family, 1, 0) on duplicate key update token = token + 1;
+                insert into simba_lease (name, token, acquired_us) values (v_family, @simba_low_floor, 0)
+                on duplicate key update token = greatest(token + 1, if(token < 1073741824, @simba_low_floor, @simba_high_floor));
                 select token into v_token from simba_lease where name = v_family;
                 select count(*) into v_rows from simba_lease where name = v_name;
                 if v_rows = 0 then

@@ -6,7 +6,7 @@ use mysql_async::{Conn, Error, Row, prelude::Queryable};
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_connect::{Counted, Demand, Link, not_primary};
 
-use super::{config::MysqlConfig, failure::before, open::open, throttle};
+use super::{config::MysqlConfig, failure::before, open::open, quitting::QuittingConn, throttle};
 use crate::server::Facts;
 
 /// The rows of each statement that returns some.
@@ -77,7 +77,7 @@ pub(crate) async fn log_in(
     host: &Arc<MysqlConfig>,
     needs_primary: bool,
     demand: Demand,
-) -> Result<Counted<(Conn, Server)>, Failure> {
+) -> Result<Counted<(QuittingConn, Server)>, Failure> {
     let login = |ip| {
         let host = Arc::clone(host);
         async move {
@@ -91,10 +91,10 @@ pub(crate) async fn log_in(
     link.dialer().log_in_by_ip(&host.server, demand, login).await
 }
 
-async fn log_in_at(host: &MysqlConfig, ip: Option<IpAddr>) -> Result<(Conn, Server), Failure> {
+async fn log_in_at(host: &MysqlConfig, ip: Option<IpAddr>) -> Result<(QuittingConn, Server), Failure> {
     let failed = |error: Error| before(host, &error);
     let attempt = |password| async move { open(&host.with_password(password), ip).await.map_err(failed) };
-    let mut conn = host.password_source.log_in(attempt).await?;
+    let mut conn = QuittingConn::from(host.password_source.log_in(attempt).await?);
 
     let results = run(&mut conn, SET_UP.to_owned()).await.map_err(failed)?;
     let mut rows = results.into_iter().flatten();

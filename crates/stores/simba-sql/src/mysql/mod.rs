@@ -33,8 +33,8 @@
 //!   sends, and a man-in-the-middle attacker can send another one. Use `ssl-mode=verify_identity` on
 //!   untrusted networks.
 //! * A step of the server's wall clock shifts every lease's expiry.
-//! * Replication is asynchronous. A failover can lose the last writes, and the server may grant the same
-//!   token twice.
+//! * Replication is asynchronous. A failover can lose the last writes, and give a lease a second owner
+//!   with a higher token.
 //!
 //! `simba doctor` reports what applies to a server.
 
@@ -46,6 +46,7 @@ mod connection;
 mod doctor;
 mod failure;
 pub mod fence;
+mod greeting;
 mod identity;
 mod install;
 mod locks;
@@ -53,6 +54,7 @@ mod login;
 mod no_wait;
 mod open;
 mod privileges;
+mod quitting;
 mod read_behind;
 mod records;
 mod repair;

@@ -3,18 +3,17 @@
 use std::{
     io,
     net::IpAddr,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::Relaxed},
     task::{Context, Poll, Wake, Waker},
 };
 
 use mysql_async::{ClientIdentity, Conn, DriverError, Error, OptsBuilder, SslOpts};
-use rustls::{CertificateError::NotValidForNameContext, Error::InvalidCertificate};
 use simba_connect::{
     Address, CertificateCheck, Endpoint, SIGNS_OF_LIFE, TCP_CONNECT, Tls, cryptography, tls_error,
 };
 use tokio::{sync::Notify, time::timeout};
 
-use super::config::MysqlConfig;
+use super::{config::MysqlConfig, greeting};
 
 /// The driver 0.37.1 should skip the check of the host name for `verify_ca`. It forgives only an error whose
 /// text contains this word, which rustls no longer writes. But that error quotes the expected name, and comes
@@ -22,7 +21,6 @@ use super::config::MysqlConfig;
 const ANY_HOST: &str = "NotValidForName";
 
 const ACCESS_DENIED: u16 = 1045;
-const TLS_REQUIRED: u16 = 3159;
 
 /// Tries a refused login once more. The driver 0.37.1 cuts a final zero off the server's random challenge. So
 /// MariaDB refuses one of 256 right logins by `ed25519`.
@@ -33,62 +31,39 @@ pub(crate) async fn open(config: &MysqlConfig, ip: Option<IpAddr>) -> Result<Con
     }
 }
 
-/// Whether a host offers TLS.
-///
-/// The driver can find out only by abandoning a login, and a server bans a host after `max_connect_errors` of
-/// those in a row. So a store asks once, also while its password is wrong, and again when the server may have
-/// been replaced.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum TlsOffer {
-    #[default]
-    Possible,
-    Absent {
-        has_logged_in: bool,
-    },
-}
-
-impl TlsOffer {
-    /// The state after a login without TLS.
-    const fn after(self, error: Option<&Error>) -> Self {
-        match (self, error) {
-            (_, None) => Self::Absent { has_logged_in: true },
-            (Self::Possible | Self::Absent { has_logged_in: false }, Some(Error::Server(error)))
-                if error.code != TLS_REQUIRED =>
-            {
-                Self::Absent { has_logged_in: false }
-            }
-            _ => Self::Possible,
-        }
-    }
-}
-
+/// Encrypts if the URL requires that, or if it prefers that and the server offers it.
 async fn open_once(config: &MysqlConfig, ip: Option<IpAddr>) -> Result<Conn, Error> {
     let Some(tls) = &config.tls else { return connect(options(config, None), ip).await };
 
-    let offer = *config.tls_offer.lock();
-    if offer == TlsOffer::Possible {
-        match open_encrypted(config, tls, ip).await {
-            Err(Error::Driver(DriverError::NoClientSslFlagFromServer)) if config.tls_is_optional => {}
+    // Only an offer is remembered. A server that had none may have been replaced by one that has.
+    let must_ask = config.tls_is_optional && !config.offers_tls.load(Relaxed);
+    if must_ask && let Endpoint::Tcp(at) = &config.server {
+        let options = |offers_tls: bool| Ok(options(config, offers_tls.then(|| ssl(tls)).transpose()?));
+        if !greeting::offers_tls(at, ip, options).await? {
+            return connect(options(false)?, ip).await;
+        }
+    }
+
+    let opened = open_encrypted(config, tls, ip).await;
+    let has_no_tls = matches!(opened, Err(Error::Driver(DriverError::NoClientSslFlagFromServer)));
+    config.offers_tls.store(!has_no_tls, Relaxed);
+
+    if has_no_tls && config.tls_is_optional { connect(options(config, None), ip).await } else { opened }
+}
+
+/// A handshake that fails counts towards the ban of this host, so `verify_ca` does not try the host's name
+/// first. A proxy that chooses its certificate by that name gets it in a second attempt.
+async fn open_encrypted(config: &MysqlConfig, tls: &Tls, ip: Option<IpAddr>) -> Result<Conn, Error> {
+    let ssl = ssl(tls)?;
+    if tls.check == CertificateCheck::Authority {
+        let any_host = ssl.clone().with_danger_tls_hostname_override(Some(ANY_HOST));
+        match connect(options(config, Some(any_host)), ip).await {
+            Err(error) if tls_error(&error).is_some() => {}
             opened => return opened,
         }
     }
 
-    let opened = connect(options(config, None), ip).await;
-    *config.tls_offer.lock() = offer.after(opened.as_ref().err());
-    opened
-}
-
-async fn open_encrypted(config: &MysqlConfig, tls: &Tls, ip: Option<IpAddr>) -> Result<Conn, Error> {
-    let ssl = ssl(tls)?;
-    let is_wrong_name =
-        |error: &Error| matches!(tls_error(error), Some(InvalidCertificate(NotValidForNameContext { .. })));
-
-    match connect(options(config, Some(ssl.clone())), ip).await {
-        Err(error) if tls.check == CertificateCheck::Authority && is_wrong_name(&error) => {
-            connect(options(config, Some(ssl.with_danger_tls_hostname_override(Some(ANY_HOST)))), ip).await
-        }
-        opened => opened,
-    }
+    connect(options(config, Some(ssl)), ip).await
 }
 
 /// Limits the TCP connect, but not the login after it. The driver has no such setting, and accepts no socket.

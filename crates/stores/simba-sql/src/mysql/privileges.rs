@@ -1,15 +1,19 @@
 //! The privileges that nodes need: how a user gets them, and which ones it lacks. The procedures run with the
 //! privileges of the calling user.
 
+use mysql_async::Conn;
 use simba_backend::{Failure, FailureKind, Finding};
 use simba_connect::Deadline;
 
 use super::{
+    config::MysqlConfig,
     connection::{Access, ConnectionPool, run},
-    schema,
+    failure::{before, is_ordinary},
+    login, schema,
+    tables::WRONG_ARGUMENTS,
 };
 use crate::{
-    inventory::objects,
+    inventory::{Object, objects},
     server::{cause, lacks_privileges},
 };
 
@@ -17,6 +21,19 @@ use crate::{
 /// statement when it prepares it.
 pub(crate) const MAY_CREATE: &str =
     "prepare simba_probe from 'create table simba_probe (a int)'; deallocate prepare simba_probe";
+
+/// Each table, one of its columns, and what a session needs on it.
+const TABLES: [(&str, &str, &str); 5] = [
+    ("simba_meta", "value", "select, insert"),
+    ("simba_session", "version", "select, insert, update, delete"),
+    ("simba_lease", "token", "select, insert, update, delete"),
+    ("simba_fire", "token", "select, insert, update"),
+    ("simba_record", "version", "select, insert, update"),
+];
+
+fn procedures() -> impl Iterator<Item = Object> {
+    objects(schema::sql()).filter(|object| object.kind == "procedure")
+}
 
 pub(crate) fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
@@ -30,16 +47,12 @@ pub(crate) fn grants() -> String {
 -- For another user, replace that name. An existing user keeps its password. If its account is limited to a host, add that to
 -- each name, as in simba@localhost.
 create user if not exists simba identified by 'choose the password yourself';
-grant select, insert on simba_meta to simba;
-grant select, insert, update, delete on simba_session to simba;
-grant select, insert, update, delete on simba_lease to simba;
-grant select, insert, update on simba_fire to simba;
-grant select, insert, update on simba_record to simba;
 "
     );
 
-    let procedures = objects(schema::sql()).filter(|object| object.kind == "procedure");
-    grants.extend(procedures.map(|object| format!("grant execute on procedure {} to simba;\n", object.name)));
+    grants.extend(TABLES.map(|(table, _, what)| format!("grant {what} on {table} to simba;\n")));
+    grants
+        .extend(procedures().map(|object| format!("grant execute on procedure {} to simba;\n", object.name)));
     grants
 }
 
@@ -49,23 +62,51 @@ pub(crate) fn probe(procedure: &str) -> String {
     format!("call {procedure}()")
 }
 
-/// Finds a privilege that the grants of the first releases lacked. The user's first call shows any other.
-pub(crate) async fn check(pool: &ConnectionPool, deadline: Deadline) -> Result<Option<Finding>, Failure> {
-    let tables = "prepare simba_probe from 'delete from simba_lease'; \
-        prepare simba_probe from 'select 1 from simba_record'; \
-        prepare simba_probe from 'insert into simba_record (version) values (1) on duplicate key update version = 1'; \
-        deallocate prepare simba_probe";
-    let procedures = ["simba_keyed_acquire", "simba_keyed_release", "simba_keyed_sweep", "simba_if_record"];
+/// Changes nothing, waits for no backup, and fails at the first privilege of [`grants`] that the user lacks.
+fn probe_all() -> String {
+    let on_table = |(table, column, what): (&'static str, &'static str, &'static str)| {
+        what.split(", ").map(move |privilege| match privilege {
+            "select" => format!("select * from {table}"),
+            "insert" => format!("insert into {table} ({column}) values (1)"),
+            "update" => format!("update {table} set {column} = 1"),
+            _ => format!("delete from {table}"),
+        })
+    };
+    let on_procedure = |procedure: Object| {
+        let commas = procedure.sql.split("sql security").next().unwrap_or_default().matches(',').count();
+        format!("call {}({}@a)", procedure.name, "@a, ".repeat(commas))
+    };
+    let statements = TABLES.into_iter().flat_map(on_table).chain(procedures().map(on_procedure));
+    let prepared: String =
+        statements.map(|statement| format!("prepare simba_probe from '{statement}'; ")).collect();
 
-    for sql in procedures.map(probe).into_iter().chain([tables.to_owned()]) {
-        match run(pool, sql, Access::Probe, deadline.left()).await {
-            Err(failure) if failure.kind == FailureKind::Denied => {
-                return Ok(Some(lacks_privileges(cause(&failure))));
-            }
-            result => result?,
-        };
+    // MariaDB checks a call only when it runs. It alone runs these comments.
+    let calls: String = procedures().map(|procedure| probe(procedure.name) + "; ").collect();
+    format!(
+        "{prepared} deallocate prepare simba_probe; \
+         /*M! begin not atomic declare continue handler for {WRONG_ARGUMENTS} begin end; {calls} */ do 0 /*M! ; end */"
+    )
+}
+
+/// A user who lacks a privilege gets no session, or it would fail only at a later run. A server that cannot
+/// prepare statements shows nothing.
+pub(crate) async fn require(host: &MysqlConfig, conn: &mut Conn) -> Result<(), Failure> {
+    let Err(error) = login::run(conn, probe_all()).await else { return Ok(()) };
+    let failure = before(host, &error);
+
+    if failure.kind == FailureKind::Denied {
+        let Finding { text, advice, .. } = lacks_privileges(cause(&failure));
+        return Err(Failure { message: format!("{text}; {advice}"), ..failure });
     }
-    Ok(None)
+    if is_ordinary(&error) { Ok(()) } else { Err(failure) }
+}
+
+/// Finds a privilege that this user lacks.
+pub(crate) async fn check(pool: &ConnectionPool, deadline: Deadline) -> Result<Option<Finding>, Failure> {
+    match run(pool, probe_all(), Access::Server, deadline.left()).await {
+        Err(failure) if failure.kind == FailureKind::Denied => Ok(Some(lacks_privileges(cause(&failure)))),
+        result => result.map(|_| None),
+    }
 }
 
 /// Whether a session could create the tables and procedures.

@@ -20,9 +20,11 @@ pub(crate) fn read_text(
     let first = names.first_after(wanted);
     let end = names.end(wanted);
     let behind = names.prefix().len() + 1;
+
+    // The range includes `end`, whose last character another collation may ignore.
     Some(format!(
         "select name, version, content from simba_record \
-         where kind = '{kind}' and name >= '{first}' and name < '{end}' and locate('/', name, {behind}) = 0 order by name limit {}",
+         where kind = '{kind}' and name >= '{first}' and name <= '{end}' and locate('/', name, {behind}) = 0 order by name limit {}",
         wanted.limit.max(1)
     ))
 }

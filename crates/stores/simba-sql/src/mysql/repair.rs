@@ -11,6 +11,9 @@ use super::{
 };
 use crate::inventory::{Inventory, describe, describe_outdated, requirements::Flaw};
 
+pub(crate) const REPLACE_PROCEDURES: &str = "run `simba schema apply` as an administrator who may read mysql.procs_priv and \
+    grant, or apply `simba schema print` and then `simba schema grants`";
+
 pub(crate) async fn inventory(pool: &ConnectionPool, deadline: Deadline) -> Result<Inventory, Failure> {
     let objects = run(pool, list_objects(true), Access::Server, deadline.left()).await?.concat();
     let found = catalog::inventory(&objects, &[]);
@@ -37,7 +40,7 @@ pub(crate) async fn inventory(pool: &ConnectionPool, deadline: Deadline) -> Resu
 pub(crate) fn missing(found: &Inventory) -> MissingObjects {
     let mut missing = describe(&catalog::missing(found));
     if found.has_part_of(schema::sql(), schema::VERSION) {
-        missing.extend(describe_outdated(&found.outdated(schema::sql())));
+        missing.extend(describe_outdated(&found.wrong(schema::sql())));
     }
     missing
 }
@@ -70,17 +73,24 @@ pub(crate) async fn apply(pool: &ConnectionPool, deadline: Deadline) -> Result<(
     let found = inventory(pool, deadline).await?;
     let is_complete = found.meta.contains_key("schema") && missing(&found).is_empty();
 
-    // A node upgrades a complete store if it may.
-    let access = if is_complete { Access::Session } else { Access::Repair };
-    run(pool, "do 0".to_owned(), access, deadline.left()).await?;
+    // A complete store works without its upgrade.
+    let access = if is_complete && found.has_floors() { Access::Session } else { Access::Repair };
+    match run(pool, "do 0".to_owned(), access, deadline.left()).await {
+        Err(failure) if is_complete && access == Access::Repair && failure.kind == FailureKind::Denied => {}
+        applied => drop(applied?),
+    }
 
-    let outdated = describe(&inventory(pool, deadline).await?.outdated(schema::sql()));
+    let found = inventory(pool, deadline).await?;
+    if let Some(Finding { text, advice, .. }) = found.without_floors(schema::sql(), REPLACE_PROCEDURES) {
+        tracing::warn!("{text}; {advice}");
+    }
+
+    let outdated = describe(&found.wrong(schema::sql()));
     if outdated.is_empty() {
         return Ok(());
     }
     let text = format!(
-        "{}: cannot replace the outdated {}, because MySQL would delete the grants on it; run `simba schema apply` as an \
-         administrator who may read mysql.procs_priv and grant, or apply `simba schema print` and then `simba schema grants`",
+        "{}: cannot replace the outdated {}, because MySQL would delete the grants on it; {REPLACE_PROCEDURES}",
         pool.connector().config.display_name(),
         outdated.join(", ")
     );

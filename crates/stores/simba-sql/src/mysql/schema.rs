@@ -7,11 +7,13 @@ use super::privileges;
 /// The version of the tables and procedures that this crate uses.
 pub const VERSION: u32 = 3;
 
+pub(crate) const RECORD_FLOORS: &str = include_str!("floors.sql");
 pub(crate) const RECORD_REVISION: &str = include_str!("revision.sql");
 const SQL: &str = concat!(
     include_str!("schema.sql"),
     include_str!("keyed.sql"),
     include_str!("records.sql"),
+    include_str!("floors.sql"),
     include_str!("revision.sql")
 );
 

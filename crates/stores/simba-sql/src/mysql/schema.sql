@@ -129,7 +129,21 @@ begin
     commit;
 end $$
 
--- Takes one lease that seemed free, if it still is, and adds one to p_won.
+-- Takes one lease that seemed free, if it still is, and adds one to p_won. Without a name it only reads the
+-- token floors, which each acquire does before its transaction. A procedure of its own would need a grant that
+-- existing users lack.
+--
+-- A replica that is promoted may lack the last grants, and would issue their tokens again. So the first
+-- acquire on another server records floors that are a million above the highest tokens that have arrived. No
+-- row of a lease changes until its next grant, so owners keep their tokens, and a name without a row starts at
+-- the floor. The servers of Galera and of Group Replication lose no grants, and share their floors.
+--
+-- Tokens below 2^30 have a floor of their own, so that one name with huge tokens pushes no other out of a
+-- 32-bit column. Those above 2^62 are left out, because every huge name would run out of tokens.
+--
+-- The user of a node may only insert into `simba_meta`. So each server has a row `floor_N` with its ID and the
+-- low floor, and a row `high_floor_N`. The last ones count. A connection keeps them for only a second, because
+-- it can outlive its server's time as the primary.
 drop procedure if exists simba_take $$
 create procedure simba_take(
     p_session binary(16), p_name varchar(257) character set ascii collate ascii_bin, inout p_won bigint
@@ -138,7 +152,49 @@ begin
     declare v_token, v_expires_us, v_now bigint;
     declare v_holder binary(16);
     declare v_free boolean default false;
+    declare v_number, v_server, v_low, v_high bigint;
     declare continue handler for not found begin end;
+    if p_name is null or @simba_low_floor is null then
+        select substr(name, 7), substring_index(value, ' ', 1) into v_number, v_server
+        from simba_meta where name like 'floor%' order by length(name) desc, name desc limit 1;
+
+        set @simba_in_cluster = false;
+        if v_server <> @@server_id then
+            -- Each kind of server lacks one of the variables, and would refuse a procedure that names it.
+            begin
+                declare exit handler for sqlexception begin end;
+                prepare simba_probe from 'set @simba_in_cluster = @@global.wsrep_on';
+                execute simba_probe;
+                deallocate prepare simba_probe;
+            end;
+            begin
+                declare exit handler for sqlexception begin end;
+                prepare simba_probe from 'set @simba_in_cluster = @simba_in_cluster or length(@@group_replication_group_name) > 0';
+                execute simba_probe;
+                deallocate prepare simba_probe;
+            end;
+        end if;
+
+        read_floors: loop
+            select coalesce((select substring_index(value, ' ', -1) from simba_meta where name = concat('floor_', v_number)), 1),
+                coalesce((select value from simba_meta where name = concat('high_floor_', v_number)), 1)
+            into v_low, v_high;
+            -- Without any row, the installation of these procedures is still in progress.
+            if v_number is null or v_server = @@server_id or @simba_in_cluster then
+                leave read_floors;
+            end if;
+
+            select greatest(v_low, coalesce(max(if(token < 1073741824, token, 0)), 0)) + 1000000,
+                greatest(v_high, coalesce(max(if(token <= 4611686018427387905, token, 0)), 0)) + 1000000
+            into v_low, v_high from simba_lease;
+            -- Of many nodes the first one counts, and the others read its rows.
+            set v_number = v_number + 1, v_server = @@server_id;
+            insert ignore into simba_meta (name, value)
+            values (concat('floor_', v_number), concat(v_server, ' ', v_low)), (concat('high_floor_', v_number), v_high);
+        end loop;
+        set @simba_low_floor = v_low, @simba_high_floor = v_high, @simba_floors_read = concat(unix_timestamp(), database());
+    end if;
+
     set v_now = cast(unix_timestamp(sysdate(6)) * 1000000 as signed);
     select token, session into v_token, v_holder from simba_lease where name = p_name for update skip locked;
     if v_token < 9223372036854775807 and not (v_holder <=> p_session) then
@@ -155,7 +211,8 @@ begin
             end if;
         end if;
         if v_free then
-            update simba_lease set token = token + 1, session = p_session, acquired_us = v_now where name = p_name;
+            update simba_lease set token = greatest(token + 1, if(token < 1073741824, @simba_low_floor, @simba_high_floor)),
+                session = p_session, acquired_us = v_now where name = p_name;
             set p_won = p_won + 1;
         end if;
     end if;
@@ -182,6 +239,9 @@ begin
         order by l.name;
     declare continue handler for not found set v_done = true;
     declare exit handler for sqlexception begin rollback; resignal; end;
+    if not (@simba_floors_read <=> concat(unix_timestamp(), database())) then
+        call simba_take(null, null, v_won);
+    end if;
     start transaction;
     call simba_live(p_session, v_version, v_lease_us, v_expires_us);
     if v_version is not null and json_length(p_names) > 1 then
@@ -198,7 +258,8 @@ begin
                 select convert(t.name using ascii) collate ascii_bin as name
                 from json_table(p_names, '$[*]' columns (name varchar(257) path '$')) t
             ) g straight_join simba_lease l on l.name = g.name
-            set l.token = l.token + 1, l.session = p_session, l.acquired_us = v_now;
+            set l.token = greatest(l.token + 1, if(l.token < 1073741824, @simba_low_floor, @simba_high_floor)),
+                l.session = p_session, l.acquired_us = v_now;
         else
             -- What follows locks them in their order again. MariaDB also sees a deadlock where a transaction
             -- would skip the lock.
@@ -216,7 +277,7 @@ begin
             -- other.
             set v_now = cast(unix_timestamp(sysdate(6)) * 1000000 as signed);
             insert ignore into simba_lease (name, token, session, acquired_us)
-            select distinct g.name, 1, p_session, v_now
+            select distinct g.name, @simba_low_floor, p_session, v_now
             from (
                 select convert(t.name using ascii) collate ascii_bin as name
                 from json_table(p_names, '$[*]' columns (name varchar(257) path '$')) t
@@ -363,11 +424,14 @@ begin
     declare v_client varchar(255) character set utf8mb4;
     declare continue handler for not found begin end;
     declare exit handler for sqlexception begin rollback; resignal; end;
+    if not (@simba_floors_read <=> concat(unix_timestamp(), database())) then
+        call simba_take(null, null, v_held);
+    end if;
     start transaction;
     select version, expires_us into v_version, v_expires_us from simba_session where id = p_session for update;
     set v_now = cast(unix_timestamp(sysdate(6)) * 1000000 as signed);
     if v_expires_us > v_now then
-        select token + 1 into v_token from simba_lease
+        select greatest(token + 1, if(token < 1073741824, @simba_low_floor, @simba_high_floor)) into v_token from simba_lease
         where name = p_name and session is null and token < 9223372036854775807 for update skip locked;
     end if;
     if v_token is null and v_expires_us > v_now then

@@ -13,7 +13,7 @@ use super::{
     failure::before,
     install::install,
     login::{ResultSets, log_in, run, unsuitable},
-    privileges::{MAY_CREATE, probe},
+    privileges::{self, MAY_CREATE, probe},
     schema,
 };
 use crate::{
@@ -72,13 +72,18 @@ pub(crate) async fn find(
                 return Err(needs_owner(failure));
             }
             // A complete store also works without its upgrade.
-            _ if is_complete => return Ok(()),
+            _ if is_complete => return privileges::require(host, conn).await,
             installed => installed.map_err(not_made)?,
         }
         found = read(conn, true).await.map_err(failed)?.0;
         lacking = lacking_objects(conn, &found).await;
     }
 
+    if !found.meta.contains_key("schema") && catalog::has_dropped_tables(&found) {
+        let text = "Simba's tables were dropped, as by a migration tool, but its procedures remain; stop all nodes, because \
+                    their leases are lost, and then restore the tables or run `simba schema apply`";
+        return Err(unsuitable(host, text));
+    }
     if !found.meta.contains_key("schema") {
         let text = "Simba's tables are missing; run `simba schema apply`, or check the database in the URL";
         return Err(unsuitable(host, text));
@@ -91,7 +96,7 @@ pub(crate) async fn find(
         );
         return Err(Failure::new(FailureKind::Unsuitable, Effect::None, text));
     }
-    Ok(())
+    if is_for_session { privileges::require(host, conn).await } else { Ok(()) }
 }
 
 /// Takes one round trip, because on a slow link this and the connection's first call must fit one timeout.

@@ -162,7 +162,7 @@ impl MysqlConfig {
             database,
             tls,
             tls_is_optional,
-            tls_offer: Default::default(),
+            offers_tls: Default::default(),
             namespace: None,
             create: true,
             terminate,

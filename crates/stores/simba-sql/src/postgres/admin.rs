@@ -1,6 +1,6 @@
 //! Administration: the statement of an inspection, and the replies of an inspection and of a forced release.
 
-use simba_backend::{Forced, HeldRecord, InspectQuery, Inspection, LeaseRecord, SessionId};
+use simba_backend::{ConnectionUse, Forced, HeldRecord, InspectQuery, Inspection, LeaseRecord, SessionId};
 use tokio_postgres::Row;
 
 use super::replies::column;
@@ -29,6 +29,26 @@ with begun as materialized (
     select token from raised
     union all select token from simba_lease where name = $1 and not exists (select from raised)
 )";
+
+/// Selects how full the server, the role or the database is, and how many wait before a session. One without
+/// a place would come last. Parameters: the session, and the lease.
+pub(crate) const CONNECTION_USE: &str = "\
+select greatest( \
+    100 * count(*) / (current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int), \
+    100 * count(*) filter (where usename = session_user) \
+        / (select rolconnlimit from pg_roles where rolname = session_user and rolconnlimit > 0), \
+    100 * count(*) filter (where datname = current_database()) \
+        / (select datconnlimit from pg_database where datname = current_database() and datconnlimit > 0) \
+), ( \
+    select count(*) from simba_queue where name = $2 \
+        and place_us < all(select place_us from simba_queue where name = $2 and session = $1::text::uuid) \
+) from pg_stat_activity where datid is not null";
+
+pub(crate) fn connection_use(rows: &[Row], joins_queues: bool) -> Parsed<ConnectionUse> {
+    let row = rows.first().ok_or("no row")?;
+    let number = |index| column(row, index).map(i64::unsigned_abs);
+    Ok(ConnectionUse::new(number(0)?, joins_queues.then_some(number(1)?)))
+}
 
 /// Selects a page of leases. Parameters: the length of the namespace's prefix, the first possible key, the
 /// end, and how many rows.

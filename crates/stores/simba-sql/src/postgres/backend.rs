@@ -7,10 +7,10 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use simba_backend::{
-    AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, Effect, Examination, Failure,
-    FailureKind, FencingToken, Finding, Forced, Grant, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery,
-    Listing, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion,
-    RecordWrite, ReleaseReport, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
+    AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, ConnectionUse, Effect, Examination,
+    Failure, FailureKind, FencingToken, Finding, Forced, Grant, HintSink, Identity, KeepAlive, LeaseName,
+    LeaseQuery, Listing, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery,
+    RecordVersion, RecordWrite, ReleaseReport, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba_connect::{
     Deadline, LastUse, Stays, after_password, again_if_cut, lease_micros, new_session_id, next_token,
@@ -212,6 +212,7 @@ impl Backend for PostgresBackend {
         profile.blocks_releases = true;
         // Other nodes may be behind a pooler, even if this one is not.
         profile.has_unqueued_waiters = true;
+        profile.keeps_connections = true;
         profile
     }
 
@@ -305,6 +306,23 @@ impl Backend for PostgresBackend {
 
     async fn redial(&self, _limit: Duration) -> Result<(), Failure> {
         self.0.connector.logins.link.dialer().redial();
+        Ok(())
+    }
+
+    async fn connection_use(
+        &self,
+        session: SessionId,
+        awaited: &LeaseName,
+        limit: Duration,
+    ) -> Result<ConnectionUse, Failure> {
+        let params: &[Param<'_>] =
+            &[(&session.to_string(), Type::TEXT), (&self.0.names.key(awaited), Type::TEXT)];
+        let rows = self.query(limit, admin::CONNECTION_USE, params).await?;
+        self.parsed(admin::connection_use(&rows, self.config().broadcast))
+    }
+
+    async fn disconnect(&self, _limit: Duration) -> Result<(), Failure> {
+        self.0.connector.logins.link.disconnect().await;
         Ok(())
     }
 

@@ -18,7 +18,7 @@ begin
     select version, expires_us into counted, ends_us from simba_session where id = p_session for update;
     instant := simba_now();
     if ends_us > instant then
-        update simba_lease set token = token + 1, session = p_session, changed_us = instant
+        update simba_lease set token = simba_next_token(token), session = p_session, changed_us = instant
         where ctid = (
             select l.ctid from simba_lease l
             where l.name = p_name and l.session is null and l.token < 9223372036854775807

@@ -10,7 +10,7 @@ use tokio_postgres::config::SslMode;
 
 use super::{
     calls::MarkedClient,
-    catalog::inventory,
+    catalog::{first_column, inventory},
     config::{PostgresConfig, is_socket},
     connection::{ConnectionPool, call, call_server},
     error::Error,
@@ -63,6 +63,9 @@ async fn examine_store(pool: &ConnectionPool, limit: Duration) -> Result<Examina
         None => examine_server(pool, survey.state(), deadline).await.unwrap_or_else(Examination::from),
     };
     examination.findings.extend(flaws);
+    examination.findings.extend(
+        survey.found.without_floors(schema::sql(), "run `simba schema apply` as the owner of the tables"),
+    );
     examination.findings.extend(survey.found.migration_tools(MOVE_AWAY));
     Ok(examination)
 }
@@ -106,12 +109,24 @@ async fn examine_server(
             vec![Finding::new(Level::Warn, format!("cannot check the privileges: {failure}"), "")]
         }
     });
+    findings.extend(hidden_timeline(pool, deadline).await);
     findings.extend(sequence::went_back(pool, deadline).await);
     findings.extend(neighbours::second_store(pool, deadline).await);
     findings.extend(neighbours::examine(pool, deadline).await);
     findings.extend(blockers::examine(pool, deadline).await);
     findings.extend(compare_hosts(logins, Need::All, deadline.left()).await);
     Ok(Examination { findings, tokens: Some(promise(&facts.unwrap_or_default())) })
+}
+
+async fn hidden_timeline(pool: &ConnectionPool, deadline: Deadline) -> Option<Finding> {
+    let ask = |client| async move { first_column(&client, "select '' where simba_server() is null").await };
+    call_server(pool, deadline.left(), ask).await.ok()?.pop()?;
+
+    let text =
+        "the server does not show its timeline, so tokens can repeat after a failover that loses writes";
+    let advice = "let every role execute pg_control_system, pg_current_wal_lsn and pg_walfile_name; Aurora cannot, and its \
+        failovers within a region lose no writes";
+    Some(Finding::new(Level::Note, text, advice))
 }
 
 /// Why a session could not create the tables and work with them.
@@ -320,7 +335,7 @@ fn promise(facts: &Facts) -> TokenPromise {
         advice: advice.into(),
     };
     if facts.get("synchronous_standby_names").is_empty() {
-        let reason = "a failover to an asynchronous standby may lose the most recent ones";
+        let reason = "a failover to an asynchronous standby may lose the most recent grants, and give a lease two owners";
         return crash(
             reason,
             "set synchronous_standby_names to survive a failover, with a spare standby, as in ANY 1 (a, b)",
@@ -329,7 +344,7 @@ fn promise(facts: &Facts) -> TokenPromise {
 
     // Simba turns `off` into `on` for its calls.
     if facts.is("synchronous_commit", "local") {
-        let reason = "with synchronous_commit = local it does not wait for a standby, and a failover may lose the most recent ones";
+        let reason = "with synchronous_commit = local it does not wait for a standby, and a failover may lose the most recent grants";
         return crash(reason, "run: alter role ROLE set synchronous_commit = on");
     }
 

@@ -77,6 +77,11 @@ fn of_server(error: &DbError) -> (FailureKind, Effect, &'static str) {
             "run: alter role .. set default_transaction_isolation = 'read committed'",
         ),
         ("SB", "003") => (FailureKind::Busy, Effect::None, OWNER_IS_WORKING),
+        ("SB", "004") => (
+            FailureKind::Unsuitable,
+            Effect::None,
+            "run `simba schema apply` as the owner of the tables, which advances it",
+        ),
         ("SB", _) => (FailureKind::Busy, Effect::None, "retrying"),
         ("25", "006") => (
             FailureKind::Busy,

@@ -74,7 +74,7 @@ begin
         end loop;
 
         -- Another `changed_us` tells the trigger that no person has done this.
-        drawn := nextval('simba_keyed_token') + base;
+        drawn := nextval('simba_keyed_token') + base + (simba_floors())[3];
         update simba_lease set token = drawn, changed_us = instant + 1 where ctid = places[n];
         tokens[n] := drawn;
     end loop;
@@ -89,6 +89,9 @@ set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan 
 declare
     begun text := simba_begin(p_limit_ms);
     own simba_session := simba_live(p_session, p_tell);
+    -- Both may wait for another transaction, so they come before any new row.
+    floors bigint[] := simba_floors();
+    checked bigint := simba_check_sequence();
     is_simple boolean := cardinality(p_names) = 1;
     created tid;
     drawn bigint;
@@ -119,6 +122,7 @@ begin
         -- As in `simba_key_create`, both parts of the token are read after the insert.
         update simba_lease set changed_us = instant + 1,
             token = (select f.token from simba_lease f where f.name = split_part(p_names[1], '=', 1)) + nextval('simba_keyed_token')
+                + floors[3]
         where ctid = created returning token into drawn;
         key_count := simba_key_add(p_session, 1);
 

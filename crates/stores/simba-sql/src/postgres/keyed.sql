@@ -2,8 +2,8 @@
 -- Keyed locks.
 --
 -- A held key has a row `~FAMILY=KEY` in `simba_lease`, and a free one has none. Its token is the sum of the
--- sequence and of the token in the row `~FAMILY`, which only a raise changes. So the acquires of a family
--- share no lock.
+-- sequence, of the token in the row `~FAMILY`, which only a raise changes, and of what failovers have added.
+-- So the acquires of a family share no lock.
 --
 -- An acquire draws the token after it has inserted the row. The previous term had drawn its own before it
 -- committed, so a transaction that stalls at any point still gets the higher one. The sequence must not

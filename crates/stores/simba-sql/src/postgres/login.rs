@@ -22,9 +22,11 @@ use parking_lot::Mutex;
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_connect::{Counted, Deadline, Demand, Endpoint, Link, Purpose, TCP_CONNECT, no_answer};
 use tokio::{
-    sync::mpsc::{self, UnboundedReceiver, UnboundedSender},
-    task::JoinSet,
-    time::timeout_at,
+    sync::{
+        mpsc::{self, UnboundedReceiver, UnboundedSender},
+        oneshot,
+    },
+    time::{timeout, timeout_at},
 };
 use tokio_postgres::{
     AsyncMessage, Client, Config, Error, Socket, config::SslMode, error::DbError, tls::MakeTlsConnect,
@@ -166,11 +168,28 @@ pub(crate) struct OpenConnection {
     /// A pooler in transaction mode may give the server's connection away after a reply, while the next
     /// request is half sent.
     pub(crate) pipelines: bool,
-    _driver: Arc<JoinSet<()>>,
+    _closing: Arc<Closing>,
     pub(crate) cancellation: OnClose,
     /// It ends with the driver.
     listeners: Weak<Listeners>,
 }
+
+/// Stops the connection's I/O task when it is dropped.
+struct Closing {
+    given_up: OnClose,
+    /// Sends whether no call was given up. Such a call must not reach the server any more.
+    dropped: Option<oneshot::Sender<bool>>,
+}
+
+impl Drop for Closing {
+    fn drop(&mut self) {
+        // The task may have ended.
+        self.dropped.take().and_then(|dropped| dropped.send(self.given_up.get().is_none()).ok());
+    }
+}
+
+/// The longest wait for the replies and the watch that keep a dropped connection from ending in order.
+const GOODBYE: Duration = Duration::from_millis(100);
 
 /// A value that is dropped when the connection closes. It is set once a call was given up.
 pub(crate) type OnClose = Arc<OnceLock<Box<dyn Any + Send + Sync>>>;
@@ -186,29 +205,31 @@ impl OpenConnection {
         let senders: Arc<Listeners> = Arc::default();
         let listeners: Weak<Listeners> = Arc::downgrade(&senders);
 
-        let driver = async move {
-            // The running call gets the error that ends the connection.
-            while let Some(Ok(message)) = poll_fn(|context| wire.poll_message(context)).await {
-                match message {
-                    AsyncMessage::Notification(notification) => {
-                        // Sending fails only after the watch was dropped.
-                        let mut senders = senders.lock();
-                        senders.retain(|sender| sender.send(notification.payload().to_owned()).is_ok());
-                    }
-                    AsyncMessage::Notice(notice) if lacks_the_standby(&notice) => break,
-                    _ => {}
-                }
+        let (dropped, is_dropped) = oneshot::channel();
+        let cancellation = OnClose::default();
+        let closing = Arc::new(Closing { given_up: Arc::clone(&cancellation), dropped: Some(dropped) });
+
+        tokio::spawn(client.exchange.drive(async move {
+            let may_say_goodbye = tokio::select! {
+                biased;
+                is_quiet = is_dropped => is_quiet.unwrap_or(false),
+                () = pass_notifications(&mut wire, senders) => false,
+            };
+
+            // The driver ends the session and TLS once the last client is gone. The server logs any other
+            // end.
+            if may_say_goodbye {
+                timeout(GOODBYE, wire).await.ok();
             }
-        };
-        let driver = client.exchange.drive(driver);
+        }));
 
         Self {
             client,
             server: String::new(),
             checked: None,
             pipelines: false,
-            _driver: Arc::new(JoinSet::from_iter([driver])),
-            cancellation: Arc::default(),
+            _closing: closing,
+            cancellation,
             listeners,
         }
     }
@@ -223,6 +244,20 @@ impl OpenConnection {
         listeners.push(sender);
 
         Some((self.client.within(limit), heard))
+    }
+}
+
+/// Drives a connection until it ends. The running call gets the error that ends it.
+async fn pass_notifications(wire: &mut Wire, senders: Arc<Listeners>) {
+    while let Some(Ok(message)) = poll_fn(|context| wire.poll_message(context)).await {
+        match message {
+            AsyncMessage::Notification(notification) => {
+                // Sending fails only after the watch was dropped.
+                senders.lock().retain(|sender| sender.send(notification.payload().to_owned()).is_ok());
+            }
+            AsyncMessage::Notice(notice) if lacks_the_standby(&notice) => break,
+            _ => {}
+        }
     }
 }
 

@@ -33,7 +33,7 @@
 //! # Limits
 //! * A step of the server's wall clock shifts every lease's expiry.
 //! * Replication is asynchronous unless `synchronous_standby_names` is set. A failover can then lose the last
-//!   writes, and the server may grant the same token twice.
+//!   writes, and give a lease a second owner with a higher token.
 //! * Transactions must be read committed, which is the server's default.
 //!
 //! `simba doctor` reports what applies to a server.

@@ -55,7 +55,8 @@ grant usage on sequence {prefix}simba_keyed_token to simba;
 /// [`PUBLIC_ROLES`]. It spares the objects in the array `existing`, whose grants an administrator may have
 /// chosen.
 ///
-/// A role that may delete sessions is a node. It gets the same privileges on the records as on the claims.
+/// A role that may delete sessions is a node. It gets the same privileges on the records as on the claims, and
+/// those that the token floors need.
 pub(crate) fn on_new_objects(named: Option<&SchemaName>, existing: &str) -> String {
     format!(
         "declare
@@ -73,6 +74,9 @@ begin
                 else relname = 'simba_session' and privilege_type = 'DELETE' end
         loop
             execute format('grant %s on %s to %s', granted.privileges, item.target, granted.grantee);
+            if item.name = 'simba_floors' then
+                execute format('grant select, insert on %s.simba_meta to %s', item.home::regnamespace, granted.grantee);
+            end if;
         end loop;
     end loop;
     for item in select target, rolname from ({0}) own, pg_roles r
@@ -93,6 +97,8 @@ pub(crate) fn denied(named: Option<&SchemaName>) -> String {
     format!(
         "select p || ' on ' || t::text from (values {tables}) needed (t, list), unnest(string_to_array(list, ', ')) p \
          where not has_table_privilege(t, p) \
+         union all select p || ' on simba_meta' from unnest('{{select, insert}}'::text[]) p \
+         where to_regproc('simba_floors') is not null and not has_table_privilege('simba_meta', p) \
          union all select 'execute on ' || proname from pg_proc \
          where pronamespace = {} and proname = any('{{{}}}') and not has_function_privilege(oid, 'execute')",
         schema::place(named),

@@ -222,13 +222,13 @@ declare
     instant bigint := simba_now();
 begin
     with released as (
-        update simba_lease l set token = l.token + 1, session = p_session, changed_us = instant
+        update simba_lease l set token = simba_next_token(l.token), session = p_session, changed_us = instant
         where l.name = any(p_names) and l.session is null and l.token < 9223372036854775807
             and (select q.session from simba_queue q where q.name = l.name limit 1) is null
         returning l.name, l.token
     ), created as (
         insert into simba_lease (name, token, session, changed_us)
-        select g.name, 1, p_session, instant from unnest(p_names) as g (name)
+        select g.name, simba_next_token(0), p_session, instant from unnest(p_names) as g (name)
         where (select count(*) from released) < cardinality(p_names)
             and (select l.token from simba_lease l where l.name = g.name) is null
         on conflict do nothing
@@ -355,7 +355,7 @@ begin
     select q.session, q.kept_us into first, first_kept_us from simba_queue q where q.name = p_name order by q.place_us limit 1;
     instant := simba_now();
     if ends_us > instant and coalesce(first = p_session, true) then
-        update simba_lease set token = token + 1, session = p_session, changed_us = instant
+        update simba_lease set token = simba_next_token(token), session = p_session, changed_us = instant
         where ctid = (
             select l.ctid from simba_lease l
             where l.name = p_name and l.session is null and l.token < 9223372036854775807

@@ -47,7 +47,7 @@ impl Survey {
             return Ok(Self { found, lost: Vec::new(), flaws: Vec::new(), version, is_bound: true });
         }
 
-        let lost = found.lacks(schema::sql());
+        let lost = found.needs(schema::sql());
         let flaws = flaws(&facts(client, KEYS).await?.unwrap_or_default(), "key");
         Ok(Self { found, lost, flaws, version, is_bound: is_bound(client).await? })
     }
@@ -63,7 +63,7 @@ impl Survey {
     pub(crate) fn missing(&self) -> MissingObjects {
         let mut missing = describe(&self.lost);
 
-        let mut outdated = self.found.outdated(schema::sql());
+        let mut outdated = self.found.wrong(schema::sql());
         outdated
             .retain(|function| self.found.revision() > 0 || !CHANGED_SINCE_0_1_10.contains(&function.name));
         if !self.is_other_version() {
@@ -130,7 +130,7 @@ pub(crate) async fn apply(pool: &ConnectionPool, deadline: Deadline) -> Result<(
         install(LACKS_TABLES).await.map_err(not_made)?;
     } else if !survey.missing().is_empty() {
         install("true").await.map_err(needs_owner)?;
-    } else if found.is_behind() && !survey.is_other_version() {
+    } else if found.is_behind(schema::sql()) && !survey.is_other_version() {
         // A complete store works without its upgrade.
         install("true")
             .await

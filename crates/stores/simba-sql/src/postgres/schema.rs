@@ -12,6 +12,7 @@ pub const VERSION: u32 = 3;
 pub(crate) const RECORD_REVISION: &str = include_str!("revision.sql");
 const SQL: &str = concat!(
     include_str!("schema.sql"),
+    include_str!("floors.sql"),
     include_str!("broadcast_off.sql"),
     include_str!("keyed.sql"),
     include_str!("key_counts.sql"),

@@ -197,7 +197,7 @@ begin
     if exists (select from unnest(p_names) as g (name) where (select l.token from simba_lease l where l.name = g.name) is null)
     then
         insert into simba_lease (name, token, session, changed_us)
-        select given.name, 1, p_session, simba_now()
+        select given.name, simba_next_token(0), p_session, simba_now()
         from (select distinct unnest(p_names) collate "C" as name) as given
         where (select l.token from simba_lease l where l.name = given.name) is null
         order by given.name
@@ -226,7 +226,7 @@ begin
         end loop;
     end if;
     if wanted is not null then
-        update simba_lease l set token = l.token + 1, session = p_session, changed_us = instant
+        update simba_lease l set token = simba_next_token(l.token), session = p_session, changed_us = instant
         where l.name = any(wanted) and l.token < 9223372036854775807
             and (select s.id from simba_session s where s.id = l.session) is null;
         get diagnostics taken = row_count;

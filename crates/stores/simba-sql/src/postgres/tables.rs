@@ -51,7 +51,7 @@ impl Found {
         self.version.is_some()
             // A restore may be about to create this table, without its key.
             && self.keys.as_ref().is_none_or(|keys| keys.iter().any(|[table, ..]| table == "simba_lease"))
-            && self.objects.as_ref().is_none_or(|found| !found.lacks(schema::sql()).iter().any(Object::is_required))
+            && self.objects.as_ref().is_none_or(|found| !found.needs(schema::sql()).iter().any(Object::is_required))
     }
 
     /// Refuses another version, and tables without their keys.
@@ -83,7 +83,8 @@ pub(crate) async fn find(
     let mut found = found.map_err(failed)?;
     found.require_safe(config)?;
 
-    let is_due = !found.is_complete() || found.objects.as_ref().is_some_and(Inventory::is_behind);
+    let is_due = !found.is_complete()
+        || found.objects.as_ref().is_some_and(|objects| objects.is_behind(schema::sql()));
     if is_for_session && config.create && is_due {
         let installed = install_as_node(client).await;
 
@@ -163,7 +164,7 @@ pub(crate) async fn why_missing(client: &MarkedClient) -> Result<String, Error> 
             publications::STEPS
         )
     } else if has_part {
-        let missing = describe(&found.lacks(schema::sql())).join(", ");
+        let missing = describe(&found.needs(schema::sql())).join(", ");
         format!("Simba's schema is incomplete; {APPLY_AND_GRANT}; it lacks {missing}")
     } else {
         "Simba's tables are missing; run `simba schema apply`, or check the user's search_path".to_owned()

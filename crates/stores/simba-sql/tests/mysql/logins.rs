@@ -1,7 +1,7 @@
 //! URLs and users as other clients have them, each by a connection to a server.
 
 use simba_backend::{FailureKind, IdentityState};
-use simba_services::{Brand, CertificateKind, Certificates, Mysqld, brand, free_port};
+use simba_services::{Brand, CertificateKind, Certificates, HaProxy, Mysqld, brand, free_port};
 use simba_tck::rig::{Node, PLENTY, wait};
 
 use crate::{Database, node, store};
@@ -47,19 +47,51 @@ pub(crate) fn a_preferred_encryption_is_left_out_where_the_server_has_none<B: Br
     }
 }
 
-/// The server bans a host that abandons too many logins in a row.
-#[test]
-fn a_store_asks_a_server_without_tls_only_once() {
-    let database = Database::<brand::MariaDb>::alone(&["--skip-ssl"]);
-    let abandoned = || database.sql("show global status like 'Aborted_connects_preauth'");
-    let count = |text: String| text.split_whitespace().last().and_then(|count| count.parse::<u32>().ok());
-    let before = count(abandoned()).expect("a count");
+fn status(database: &Database<brand::MariaDb>, name: &str) -> String {
+    database.sql(&format!("show global status like '{name}'"))
+}
 
-    let wrong = store(&database.url().replace("simba:simba@", "simba:wrong@"));
-    for _ in 0..3 {
-        assert_eq!(Node::open(wrong.clone()).expect_err("a wrong password").kind, FailureKind::Denied);
+// Guarantee: MySQL and MariaDB: a node abandons no login to find out whether the server offers TLS.
+#[test]
+fn no_start_abandons_a_login() {
+    let certificates = Certificates::for_hosts(&["db.example"]);
+    let files = [("cert", certificates.cert()), ("key", certificates.key())];
+    let [cert, key] = files.map(|(name, path)| format!("--ssl-{name}={}", path.display()));
+    let verified = format!("?ssl-mode=verify_ca&ssl-ca={}", certificates.ca().display());
+
+    for (settings, parameters) in [(&["--skip-ssl"][..], vec![""]), (&[&cert, &key], vec!["", &verified])] {
+        let database = Database::<brand::MariaDb>::alone(settings);
+        let broken = status(&database, "Aborted_connects");
+        let abandoned = status(&database, "Aborted_connects_preauth");
+        let urls: Vec<String> = parameters.iter().map(|parameters| database.url() + parameters).collect();
+
+        urls.iter().for_each(|url| drop(node(url)));
+        assert_eq!(status(&database, "Aborted_connects"), broken);
+
+        for url in urls {
+            let wrong = store(&url.replace("simba:simba@", "simba:wrong@"));
+            assert_eq!(Node::open(wrong).expect_err("a wrong password").kind, FailureKind::Denied);
+        }
+        assert_eq!(status(&database, "Aborted_connects_preauth"), abandoned);
     }
-    assert!(count(abandoned()) <= Some(before + 1), "{} after {before}", abandoned());
+}
+
+#[test]
+fn behind_haproxy_a_server_that_begins_to_offer_tls_gets_no_login_in_plain_text() {
+    let certificates = Certificates::for_hosts(&["db.example"]);
+    let files = [("cert", certificates.cert()), ("key", certificates.key())];
+    let [cert, key] = files.map(|(name, path)| format!("--ssl-{name}={}", path.display()));
+    let plain = Database::<brand::MariaDb>::alone(&["--skip-ssl"]);
+    let encrypted = Database::<brand::MariaDb>::alone(&[&cert, &key, "--require-secure-transport"]);
+    encrypted.server.create_database(&plain.name);
+
+    let proxy = HaProxy::start(plain.server.port());
+    let store = store(&format!("mysql://simba:simba@127.0.0.1:{}/{}", proxy.port(), plain.name));
+    Node::open(store.clone()).expect("a session");
+
+    proxy.switch_to(encrypted.server.port());
+    wait(store.disconnect(PLENTY)).expect("an end");
+    Node::open(store).expect("a session with TLS");
 }
 
 /// The driver cannot read a certificate of X.509 version 1.

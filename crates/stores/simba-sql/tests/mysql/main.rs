@@ -3,8 +3,11 @@
 
 mod blockers;
 mod clusters;
+mod failovers;
 mod faults;
 mod fencing;
+#[path = "../floors/mod.rs"]
+mod floors;
 mod logins;
 #[path = "../one_and_many/mod.rs"]
 mod one_and_many;
@@ -137,6 +140,11 @@ on! { on_mariadb, MariaDb,
         a_user_who_may_not_terminate_a_blocker_is_told_the_remedy
         a_renewal_that_waits_for_a_lock_names_its_holder
         an_owner_deletes_expired_marks;
+    failovers:
+        tokens_jump_once_on_a_replica_that_lagged
+        procedures_without_floors_work_until_they_are_replaced
+        a_node_does_not_create_tables_that_its_procedures_have_survived
+        a_node_completes_an_installation_that_was_interrupted;
     faults:
         a_restart_that_keeps_everything_ends_no_term
         connections_that_the_server_ends_are_replaced
@@ -170,6 +178,7 @@ on! { on_mariadb, MariaDb,
         a_renewal_that_waits_for_a_takeover_revives_nothing;
     privileges:
         the_printed_grants_are_enough_and_not_too_much
+        each_printed_privilege_is_tested
         a_failed_login_is_explained_without_the_password
         tables_of_another_version_are_refused
         many_make_the_tables_at_once
@@ -219,6 +228,11 @@ mod thorough {
             a_user_who_may_not_terminate_a_blocker_is_told_the_remedy
             a_renewal_that_waits_for_a_lock_names_its_holder
             an_owner_deletes_expired_marks;
+        failovers:
+            tokens_jump_once_on_a_replica_that_lagged
+            procedures_without_floors_work_until_they_are_replaced
+            a_node_does_not_create_tables_that_its_procedures_have_survived
+            a_node_completes_an_installation_that_was_interrupted;
         faults:
             a_restart_that_keeps_everything_ends_no_term
             locked_rows_block_no_other_session
@@ -248,6 +262,7 @@ mod thorough {
             a_clock_that_was_read_before_the_lock_is_caught;
         privileges:
             the_printed_grants_are_enough_and_not_too_much
+            each_printed_privilege_is_tested
             a_failed_login_is_explained_without_the_password
             many_make_the_tables_at_once
             tables_are_made_although_nobody_waits_any_more

@@ -149,3 +149,47 @@ pub(crate) fn the_doctor_says_what_weakens_the_promises<B: Brand>() {
     let promise = wait(node.store.examine(PLENTY)).tokens.expect("a grade");
     assert_eq!(promise.survives, Survives::Crash, "{promise:?}");
 }
+
+// Guarantee: MySQL and MariaDB: a user who lacks any of the printed privileges fails the check, and gets no
+// session.
+pub(crate) fn each_printed_privilege_is_tested<B: Brand>() {
+    let database = Database::<B>::alone(&[]);
+    let owner = store(&database.url());
+    wait(owner.apply_schema(PLENTY)).expect("tables");
+    let url = crate::failovers::limited_user(&database.server, &database.name);
+
+    let grants = owner.schema().expect("tables").grants.expect("privileges");
+    let mut tested = 0;
+    for (list, object) in grants
+        .lines()
+        .filter_map(|line| line.strip_prefix("grant ")?.strip_suffix(" to simba;")?.split_once(" on "))
+    {
+        // The user then still sees the procedure.
+        if list == "execute" {
+            database.sql(&format!("grant alter routine on {object} to few"));
+        }
+
+        for privilege in list.split(", ") {
+            database.sql(&format!("revoke {privilege} on {object} from few"));
+            let findings = wait(store(&url).schema_findings(PLENTY));
+            assert!(!findings.is_ok_and(|findings| findings.is_empty()), "{privilege} on {object}");
+
+            let failure = Node::open(store(&url)).expect_err(object);
+            assert!(
+                failure.kind == FailureKind::Denied && failure.message.contains("simba schema grants"),
+                "{failure}"
+            );
+
+            database.sql(&format!("grant {privilege} on {object} to few"));
+            tested += 1;
+        }
+    }
+    assert!(tested > 16);
+
+    // Neither a backup nor a server without room for prepared statements is a missing privilege.
+    let mut backup = crate::connect(&database.url());
+    wait(backup.query_drop("lock tables simba_fire read, simba_record read")).expect("the locks");
+    assert_eq!(node(&url).take("a", PLENTY), Ok(1));
+    database.sql("set global max_prepared_stmt_count = 0");
+    assert_eq!(node(&url).take("b", PLENTY), Ok(1));
+}

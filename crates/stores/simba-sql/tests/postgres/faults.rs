@@ -156,7 +156,7 @@ fn a_promoted_standby_serves_the_same_session() {
     let _promoted = standby.promote();
     assert_eq!(again("a keep-alive", |limit| node.owned(limit)), Some(vec![grant("a", 1)]));
     node.release("a", 1, PLENTY).or_else(|_| node.release("a", 1, PLENTY)).expect("a release");
-    assert_eq!(again("a take", |limit| node.take("a", limit)), 2);
+    assert_eq!(again("a take", |limit| node.take("a", limit)), 1_000_001);
 }
 
 /// Somebody keeps a transaction open on the rows. Nobody waits for a lease, and a wait for the own session

@@ -3,8 +3,11 @@
 
 mod blockers;
 mod connections;
+mod failovers;
 mod faults;
 mod fencing;
+#[path = "../floors/mod.rs"]
+mod floors;
 mod key_counts;
 #[path = "../one_and_many/mod.rs"]
 mod one_and_many;
