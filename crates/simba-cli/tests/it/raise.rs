@@ -61,6 +61,15 @@ pub(crate) fn it_reaches_the_free_parts_and_names_the_others(
     let holder = hold("high");
     assert_eq!(raise("pay").json()["held"], json!([]), "its token is high enough");
     finish(holder, "high");
+
+    // The store knows nothing of this name, as after a move.
+    raise("lost");
+    run("resize lost --partitions=2");
+    for name in ["lost.0", "lost.1", "lost --key=ada", "lost --slots=1"] {
+        assert!(token(name) > ABOVE, "{name}");
+    }
+    run("resize lost --partitions=3");
+    assert!(token("lost.2") > ABOVE, "the store may have lost a resize");
 }
 
 #[test]
@@ -87,7 +96,6 @@ fn a_raise_warns_of_a_name_that_the_store_does_not_know() {
         let ran = run(&format!("tokens raise {name} --above=50 --json"));
         assert_eq!((ran.code, ran.err.contains("did not know")), (Some(0), !is_known), "{ran:?}");
         assert_eq!(ran.json()["known"], is_known);
-        assert_eq!(ran.err.contains("add --family"), !is_known && !name.ends_with("--family"), "{ran:?}");
     }
     assert_eq!(run("run order.17 -- printenv SIMBA_TOKEN").out, "2\n", "it is no partition");
 

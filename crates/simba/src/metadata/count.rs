@@ -47,13 +47,15 @@ pub(crate) async fn settle(client: &Simba, name: &str, ours: u32) -> Result<Opti
     let Some(held) = lock.try_acquire().await? else { return Ok(None) };
     let settled = match read(client, lock.name()).await? {
         Some(count) => Ok(count),
-        None => write(&held, Count::default(), ours).await,
+        None => write(client, &held, Count::default(), ours).await,
     };
     held.release().await?;
     settled.map(Some)
 }
 
-async fn write(held: &LockTerm, last: Count, value: u32) -> Result<Count, LockError> {
+async fn write(client: &Simba, held: &LockTerm, last: Count, value: u32) -> Result<Count, LockError> {
+    client.inspect().raise_new_parts(held.name(), last.value..value).await?;
+
     let cannot = |why: String| {
         let text = format!("cannot write the count in \"{}\": {why}", held.name());
         LockError::Simba(Failure::new(FailureKind::Unsuitable, Effect::None, text).into())
@@ -77,7 +79,7 @@ pub(crate) async fn resize(client: &Simba, name: &str, value: u32) -> Result<Opt
     let last = read(client, held.name()).await?;
     let had = last.map(|count| count.value);
     if had != Some(value) {
-        write(&held, last.unwrap_or_default(), value).await?;
+        write(client, &held, last.unwrap_or_default(), value).await?;
     }
     held.release().await?;
     Ok(had)
