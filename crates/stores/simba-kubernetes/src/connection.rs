@@ -13,16 +13,17 @@ use std::{
 };
 
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
+use hyper_util::client::legacy;
 use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
 use kube::{Client, Config, client::Body};
 use parking_lot::Mutex;
 use rustls::ClientConfig;
 use serde_json::Value;
-use simba_backend::{Effect, Failure, FailureKind};
+use simba_backend::{Cause, Effect, Failure, FailureKind};
 use simba_connect::{
     Deadline,
     credentials::{Credentials, Fetched, on_thread},
-    foreign_response, http_failure, with_sources,
+    foreign_response, http_failure, tls_error, with_sources,
 };
 use simba_observed::RequestKind;
 
@@ -138,7 +139,7 @@ impl Connector {
             // A file may have been replaced. A plugin is too expensive to run for each outage.
             let is_suspect = match &response {
                 Ok(response) => !login.has_plugin && response.status() == StatusCode::FORBIDDEN,
-                Err(failure) => !login.has_plugin || failure.message.to_lowercase().contains("certificate"),
+                Err(failure) => !login.has_plugin || failure.cause == Some(Cause::Certificate),
             };
             if is_suspect {
                 self.logins.doubt();
@@ -277,12 +278,13 @@ impl Connection {
         let proxy = self.proxy.as_ref().and_then(|url| url.authority()?.as_str().rsplit('@').next());
         let proxy = proxy.map_or_else(String::new, |proxy| format!(", through the proxy {proxy}"));
         let text: String = with_sources(format!("{}{proxy}: {error}", self.place), error);
-        // The HTTP client has no other way to say that it has sent nothing.
         let is_unsent: bool = successors(Some(error as &dyn Error), |error| (*error).source())
-            .any(|error| error.to_string().contains("(Connect)"));
+            .any(|error| error.downcast_ref().is_some_and(legacy::Error::is_connect));
         let text: String = text.replacen("ServiceError: ", "", 1).replacen("client error (Connect): ", "", 1);
         let effect: Effect = if is_unsent { Effect::None } else { Effect::Unknown };
+        // Either side may have rejected the other's certificate.
         Failure::new(FailureKind::Unreachable, effect, text)
+            .caused_by(tls_error(error).map(|_| Cause::Certificate))
     }
 
     pub(crate) async fn read(&self, response: Response<Body>) -> Result<Reply, Failure> {
