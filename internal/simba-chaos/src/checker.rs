@@ -48,6 +48,7 @@ struct Loss {
     last_deadline: u64,
     /// The last scheduled time whose claim can be among them.
     last_scheduled: u64,
+    is_failover: bool,
 }
 
 pub(crate) fn check(history: &[Record]) -> Verdict {
@@ -69,8 +70,8 @@ pub(crate) fn check(history: &[Record]) -> Verdict {
 }
 
 fn loss(record: &Record) -> Option<Loss> {
-    let Event::Loss { since, unix_millis } = record.event else { return None };
-    Some(Loss { since, last_deadline: after(record.time, LEASE), last_scheduled: unix_millis })
+    let Event::Loss { since, unix_millis, is_failover } = record.event else { return None };
+    Some(Loss { since, last_deadline: after(record.time, LEASE), last_scheduled: unix_millis, is_failover })
 }
 
 /// The terms of each lease, in the order in which they began.
@@ -109,7 +110,8 @@ impl Verdict {
         }
     }
 
-    /// A loss explains a low token only in relation to a term that the store can have forgotten.
+    /// A loss explains a low token only in relation to a term that the store can have forgotten. A
+    /// failover explains none.
     fn check_tokens(&mut self, lease: &str, terms: &[Term<'_>], losses: &[Loss]) {
         let mut highest = 0;
         for (index, term) in terms.iter().enumerate() {
@@ -118,7 +120,9 @@ impl Verdict {
                 continue;
             }
             let is_forgotten = |earlier: &Term<'_>| {
-                losses.iter().any(|loss| earlier.since <= loss.last_deadline && loss.since <= term.since)
+                losses.iter().any(|loss| {
+                    !loss.is_failover && earlier.since <= loss.last_deadline && loss.since <= term.since
+                })
             };
             match terms[..index].iter().rfind(|earlier| earlier.token >= term.token && !is_forgotten(earlier))
             {

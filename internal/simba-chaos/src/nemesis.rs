@@ -240,7 +240,7 @@ impl ServerNemesis {
         let primary = self.store.primary();
         let has_changed = primary != self.primary;
         if has_changed && self.store.replicates_asynchronously() {
-            record_loss(recorder, self.confirmed);
+            record_loss(recorder, self.confirmed, Fault::Failover);
         }
         self.primary = primary;
         self.confirmed = now();
@@ -248,8 +248,9 @@ impl ServerNemesis {
     }
 }
 
-fn record_loss(recorder: &Recorder, since: u64) {
-    recorder.record(Event::Loss { since, unix_millis: BootClock.unix_millis() });
+fn record_loss(recorder: &Recorder, since: u64, kind: Fault) {
+    let is_failover = kind == Fault::Failover;
+    recorder.record(Event::Loss { since, unix_millis: BootClock.unix_millis(), is_failover });
 }
 
 impl Nemesis for ServerNemesis {
@@ -296,7 +297,7 @@ impl Nemesis for ServerNemesis {
             _ => {
                 // At once, while the old terms are still valid.
                 self.store.recover_empty();
-                record_loss(attempt.recorder, self.confirmed);
+                record_loss(attempt.recorder, self.confirmed, Fault::LoseData);
                 let signs = ["store_created", "store_changed", "token_regressed"];
                 wait_for(LEASE * 3, || attempt.nodes_reporting(&signs) > 0)
             }

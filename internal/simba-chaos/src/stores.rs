@@ -452,6 +452,15 @@ fn sync_without_delay(master: &Redis) {
     assert_eq!(master.cli(&["config", "set", "repl-diskless-sync-delay", "0"]), "OK");
 }
 
+/// The replicas fall behind, so that the failover loses writes.
+fn let_replicas_lag(servers: &[Redis], master: usize) {
+    let link = format!("master_port:{}", servers[master].port());
+    let follows = |server: &&Redis| server.replication().is_some_and(|info| info.contains(&link));
+
+    servers.iter().filter(follows).for_each(Redis::fall_behind);
+    thread::sleep(LEASE / 2);
+}
+
 // Sentinels and Cluster nodes tell clients the servers' own addresses, which bypass any proxy.
 impl Store for Sentinels {
     fn url_of(&self, _: usize) -> String {
@@ -470,10 +479,15 @@ impl Store for Sentinels {
         true
     }
 
+    fn before_failover(&mut self) {
+        let_replicas_lag(self.servers(), self.primary());
+    }
+
     fn recover(&mut self, server: usize) {
         let new = self.servers()[1 - server].port();
         wait_until("the Sentinels promote the replica", || self.master_port() == Some(new));
         sync_without_delay(&self.servers()[1 - server]);
+        self.servers()[1 - server].catch_up();
         let old = &mut self.servers_mut()[server];
         old.start_again();
         // The Sentinels would leave it an empty second master for about 10 s.
@@ -499,8 +513,14 @@ impl Store for Cluster {
         true
     }
 
+    fn before_failover(&mut self) {
+        let_replicas_lag(self.servers(), self.primary());
+    }
+
     fn recover(&mut self, server: usize) {
-        sync_without_delay(eventually("the Cluster promotes the replica", || self.master_of("{simba}")));
+        let new = eventually("the Cluster promotes the replica", || self.master_of("{simba}"));
+        sync_without_delay(new);
+        new.catch_up();
         self.servers_mut()[server].start_again();
     }
 }

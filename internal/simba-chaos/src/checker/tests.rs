@@ -100,6 +100,11 @@ fn a_loss_explains_only_tokens_below_those_that_it_can_have_lost() {
 }
 
 #[test]
+fn a_failover_explains_no_low_token() {
+    breaks(&["12 harness failover 10 5000", "4 n0 valid a 9 3; 21 n1 valid a 9 20"], &["token"]);
+}
+
+#[test]
 fn a_loss_explains_one_repeat_of_an_earlier_scheduled_time() {
     assert_eq!(breaks(&[LOSS, "9 n0 run a 4000; 20 n1 run a 4000"], &[]).repeats, 1);
     breaks(&[LOSS, "9 n0 run a 4000; 20 n1 run a 4000; 21 n2 run a 4000"], &["repeat"]);
