@@ -124,12 +124,10 @@ async fn many_short_locks_get_rising_tokens_and_end_free() {
 fn an_owner_that_renews_rarely_learns_of_a_restart() {
     let mut server = Redis::start();
     let timing = simba::Timing::builder().lease(secs(7_200));
-    let start = |timing: simba::TimingBuilder| {
-        Simba::builder_from_url(&server.url()).unwrap().timing(timing.build().unwrap()).build().unwrap()
-    };
-    assert_eq!(start(timing).timing().renew(), secs(5));
+    let start = |timing| Simba::builder_from_url(&server.url()).unwrap().timing(timing).build().unwrap();
+    assert_eq!(start(timing.build().unwrap()).timing().renew(), secs(5));
 
-    let owner = start(timing.renew(secs(2_400)));
+    let owner = start(timing.renew(secs(2_400)).build().unwrap());
     assert_eq!(owner.timing().renew(), secs(2_400));
     let held = wait(async { owner.lock("deploy").unwrap().acquire().await }).unwrap();
 
