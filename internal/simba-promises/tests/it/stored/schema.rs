@@ -284,7 +284,13 @@ fn on_postgres_a_limited_role_needs_a_step_only_on_an_incomplete_store() {
 
     for (commit, is_current) in [(V0_1_3, false), (V0_1_9, true)] {
         let app = on.url(commit, "app");
-        on.sql(commit, &grants(&app));
+        let dump = data(commit, "postgres.sql");
+        let grants = grants(&app);
+        let is_there = |line: &&str| {
+            let mut words = line.split([' ', '(']);
+            words.any(|word| word.starts_with("simba_") && dump.contains(word))
+        };
+        on.sql(commit, &grants.lines().filter(is_there).collect::<String>());
         let before = on.objects(commit);
 
         start(&app).expect("a complete store");
@@ -440,6 +446,6 @@ fn on_mariadb_an_interrupted_upgrade_is_completed_once_by_ten_nodes() {
     };
     let before = made();
     ten_start_together(&server.url(OLDEST));
-    assert_eq!(made() - before, 7, "four new procedures, and three outdated ones");
+    assert_eq!(made() - before, 8, "four new procedures, and four outdated ones");
     assert!(passes_the_check(&server.url(OLDEST)));
 }
