@@ -45,15 +45,17 @@ def database(url, name, tmp_path, engine):  # noqa: F811
 
 
 @pytest.fixture
-def production(url, name, database):
-    """A client of the store that the project should use."""
-    own = (
-        f"sqlite:{database['NAME']}.simba"
-        if url.startswith("sqlite")
-        else urlsplit(url)._replace(path=name).geturl()
-    )
+def production_url(url, name, database):
+    """The store that the project should use."""
+    if url.startswith("sqlite"):
+        return f"sqlite:{database['NAME']}.simba"
+    return urlsplit(url)._replace(path=name).geturl()
+
+
+@pytest.fixture
+def production(production_url):
     # It connects at its first use, so that the project's user can own the tables.
-    with closing(simba.Client(own, **TIMING)) as client:
+    with closing(simba.Client(production_url, **TIMING)) as client:
         yield client
 
 
@@ -62,7 +64,7 @@ def start(spawn, database, tmp_path):
     shutil.copytree(Path(__file__).with_name("django_project"), tmp_path, dirs_exist_ok=True)
 
     def start(*arguments, **variables):
-        variables = {"DATABASE": json.dumps(database), "SIMBA_URL": "unused:"} | variables
+        variables = {"DATABASE": json.dumps(database), "SIMBA_URL": ""} | variables
         return spawn(sys.executable, "manage.py", *arguments, env=variables, stderr=subprocess.STDOUT)
 
     return start
@@ -117,6 +119,37 @@ def test_a_database_that_cannot_be_the_store_fails_at_the_first_use(manage, url)
     manage("check", **unsupported)
     assert 'SIMBA["URL"]' in manage(*shell("client.ready()"), code=1, **unsupported)
     manage(*shell("client.ready(60)"), SETTINGS=json.dumps({"URL": url}), **unsupported)
+
+
+def test_another_store_than_that_of_the_settings_is_refused_until_they_choose(manage, url, tmp_path):
+    ready = shell("client.ready(60)")
+    for other in url, f"sqlite:{tmp_path}/other.db", "redis://127.0.0.1:1":
+        assert "SIMBA_URL names another store" in manage(*ready, code=1, SIMBA_URL=other)
+
+    manage(*ready, SIMBA_URL=url, SETTINGS=json.dumps({"DATABASE": "default"}))
+    manage(*ready, SIMBA_URL="unused:", SETTINGS=json.dumps({"URL": url}))
+
+
+def test_another_url_for_the_store_of_the_settings_is_accepted_with_its_pin(manage, production_url):
+    lock = shell("client.lock('a', wait=1).acquire()")
+    assert "SIMBA_URL" not in manage(*shell("client.ready(60)"), SIMBA_URL=production_url)
+    assert "StoreDown" in manage(*lock, code=1, SIMBA_URL=production_url, SIMBA_STORE_ID="1" * 32)
+
+
+def test_a_database_with_the_name_of_the_settings_can_be_another_store(manage, url):
+    """As on another server. Here the URL's query selects the database."""
+    if not url.startswith("postgres"):
+        pytest.skip("only PostgreSQL takes the database from the query")
+
+    other = urlsplit(url)._replace(path="", query=f"dbname={urlsplit(url).path[1:]}").geturl()
+    assert "another store" in manage(*shell("client.ready(60)"), code=1, SIMBA_URL=other)
+
+
+@pytest.mark.parametrize("path", ["builtins.prnt", "missing.page", "os.getpid"])
+def test_a_callback_that_cannot_get_alerts_fails_the_check_and_the_jobs(manage, path):
+    for command in "check", "simba_jobs":
+        assert "simba_lease.E001" in manage(command, code=1, SETTINGS=json.dumps({"ON_ALERT": path}))
+    manage("check", SETTINGS=json.dumps({"ON_ALERT": "builtins.print"}))
 
 
 @pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGINT])

@@ -65,6 +65,21 @@ def test_a_setting_is_checked(setting, value, text):
         simba.Client("memory:", **{setting: value})
 
 
+def test_the_pin_of_the_environment_belongs_to_its_url(url, command, monkeypatch, tmp_path):
+    command("run", "first", "--", "true")
+    [own] = re.findall(r"\b[0-9a-f]{32}\b", command("config", "show", "--json"))
+    monkeypatch.setenv("SIMBA_URL", url)
+    monkeypatch.setenv("SIMBA_STORE_ID", uuid.uuid4().hex)
+
+    for client in simba.Client(), simba.Client(url):
+        with client, pytest.raises(simba.StoreDown):
+            client.ready(1)
+
+    for client in simba.Client(store_id=own), simba.Client(f"sqlite:{tmp_path}/other.db"):
+        with client:
+            client.ready(TIMEOUT)
+
+
 def test_a_pinned_client_rejects_another_store(url, command):
     command("run", "first", "--", "true")
     [own] = re.findall(r"\b[0-9a-f]{32}\b", command("config", "show", "--json"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from functools import cache
 from pathlib import Path
@@ -11,12 +12,14 @@ from django.apps import apps
 from django.conf import settings
 from django.utils.module_loading import import_string
 
-from .._callbacks import check_function, describe
 from .._client import Client
 from .._process import logger
+from ._alerts import on_alert_problem
+from ._host_store import refuse_other_store
 from ._url import refusal, store_url
 
 _OPTIONS: dict[str, Any] = {name.lower(): value for name, value in getattr(settings, "SIMBA", {}).items()}
+_IS_DATABASE_CHOSEN = "database" in _OPTIONS
 _DATABASE = _OPTIONS.pop("database", "default")
 _STORE = {name: _OPTIONS.pop(name, None) for name in ("url", "url_file", "store_id")}
 
@@ -27,12 +30,9 @@ if isinstance(_ON_ALERT := _OPTIONS.get("on_alert"), str):
 
 class _ProjectClient(Client):
     def start(self) -> None:
-        # Otherwise a typo would show only when the first alert reaches nobody.
-        if isinstance(_ON_ALERT, str) and apps.models_ready:
-            try:
-                check_function(import_string(_ON_ALERT), "it", "the alert")
-            except Exception as error:
-                logger.error('cannot send alerts to SIMBA["ON_ALERT"], %r: %s', _ON_ALERT, describe(error))
+        # A web server runs no system checks.
+        if apps.models_ready and (problem := on_alert_problem()):
+            logger.error("%s", problem)
 
         super().start()
 
@@ -57,10 +57,18 @@ def _client_of_store(is_testing: bool) -> Client:
 
     if _STORE["url"] or _STORE["url_file"]:
         return Client(**_STORE, **_OPTIONS)
+
+    url = store_url(_DATABASE)
+    host_url = None if _IS_DATABASE_CHOSEN else os.environ.get("SIMBA_URL")
+    store_id = _STORE["store_id"] or (host_url and os.environ.get("SIMBA_STORE_ID")) or None
     try:
-        return Client(store_url(_DATABASE), store_id=_STORE["store_id"], **_OPTIONS)
+        own = Client(url, store_id=store_id, **_OPTIONS)
     except ValueError as error:
         raise refusal(_DATABASE, error) from None
+
+    if host_url:
+        refuse_other_store(own, url, host_url)
+    return own
 
 
 # It finds its store at its first use: `collectstatic` needs none, and a test runner may yet start.
