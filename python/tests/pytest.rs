@@ -110,6 +110,11 @@ fn leftover_threads_and_tasks() {
 }
 
 #[test]
+fn tasks_of_jobs_on_postgres() {
+    with_postgres(&["test_job_tasks.py"]);
+}
+
+#[test]
 fn on_sqlite() {
     with_sqlite(&[
         "test_locks.py",

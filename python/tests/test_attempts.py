@@ -43,29 +43,6 @@ def test_the_term_of_a_failed_attempt_ends_before_its_retry():
     asyncio.run(main())
 
 
-def test_a_run_that_returns_before_its_task_is_warned_of_once(caplog):
-    async def send_mail():
-        await asyncio.Event().wait()
-
-    async def heartbeat():
-        await asyncio.Event().wait()
-
-    with simba.Client("memory:", **TIMING) as client:
-        tasks = []
-
-        @client.schedule("invoices", cron=YEARLY)
-        async def invoices(tick):
-            tasks.extend(map(asyncio.create_task, [send_mail(), heartbeat()]))
-            await asyncio.sleep(0)
-            tasks[-1].cancel()
-
-        for _ in range(2):
-            client.trigger("invoices", wait=True, timeout=TIMEOUT)
-
-    [warning] = [text for text in caplog.messages if "cancels that task" in text]
-    assert "'invoices'" in warning and "send_mail()" in warning and "shared_loop" in warning
-
-
 @pytest.mark.parametrize("end", ["succeeds", "fails", "returns after its term"])
 def test_on_the_shared_loop_only_a_run_that_succeeds_leaves_its_tasks(end):
     tasks, may_end = [], threading.Event()

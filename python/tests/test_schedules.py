@@ -28,7 +28,7 @@ def test_a_job_keeps_its_event_loop_and_ends_with_its_own_threads(client, shared
 
     async def job(tick):
         loops.append(asyncio.get_running_loop())
-        tasks.append(asyncio.create_task(asyncio.Event().wait()))
+        tasks.append(asyncio.create_task(asyncio.Queue().get()))
         loops[-1].run_in_executor(None, lambda: steps.append(time.sleep(0.2)))
 
     for name in "ab":
