@@ -69,10 +69,11 @@ impl Statements {
         sql.map_err(failed)
     }
 
-    fn look(&self) -> String {
+    /// Only on MySQL does `with_lock` matter: without it, the statement reads the transaction's snapshot.
+    fn look(&self, with_lock: bool) -> String {
         match self.dialect {
             Dialect::Postgres => postgres::look(&self.names),
-            Dialect::MySql => mysql::look(&self.names, true),
+            Dialect::MySql => mysql::look(&self.names, with_lock),
             Dialect::Sqlite => sqlite::look(&self.names),
         }
     }
