@@ -46,7 +46,7 @@ class JobTasks:
         self._seen_working: set[_Task] = set()
 
     async def wait(self, limit: float) -> int:
-        """Returns how many tasks have not finished in time, or raises the exception of one that has failed."""
+        """Returns how many tasks have not finished in time, or raises the exception of a failed one."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + limit
 

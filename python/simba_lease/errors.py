@@ -29,7 +29,7 @@ class Busy(SimbaError):
 
 
 class Deadlock(SimbaError, RuntimeError):
-    """A wait without a limit could never end, because the lock's holder cannot continue during it."""
+    """A wait might never have ended, because the holder needs the caller. Roll back before you try again."""
 
 
 class Lost(SimbaError):

@@ -121,6 +121,7 @@ fn on_sqlite() {
         "test_work.py",
         "test_fencing.py",
         "test_transactions.py",
+        "test_kept_locks.py",
         "test_sqlite.py",
     ]);
 }
@@ -133,6 +134,16 @@ fn beside_the_sqlite_of_python() {
 #[test]
 fn on_postgres() {
     with_postgres(&["test_fencing.py", "test_transactions.py", "test_settings.py"]);
+}
+
+#[test]
+fn deadlocks_on_postgres() {
+    with_postgres(&["test_kept_locks.py"]);
+}
+
+#[test]
+fn deadlocks_on_mariadb() {
+    with_mariadb(&["test_kept_locks.py"]);
 }
 
 #[test]
@@ -297,7 +308,7 @@ fn with_versions(versions: &str) {
 
     pytest_in(&environment, "memory:", &["test_lock_api.py", "test_schedules.py"]);
     pytest_in(&environment, "memory:", &["test_threads.py", "test_failed_blocks.py", "-k", "not tracers"]);
-    pytest_in(&environment, &url, &["test_fencing.py", "test_transactions.py"]);
+    pytest_in(&environment, &url, &["test_fencing.py", "test_transactions.py", "test_kept_locks.py"]);
     pytest_in(&environment, &url, &["test_programs.py"]);
     pytest_in(&environment, &url, DJANGO_STORE);
 }
