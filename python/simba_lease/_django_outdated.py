@@ -1,138 +1,172 @@
-"""Refuses the `save()` of an instance that is older than the caller's lock, if its row has changed since.
+"""Finds the `save()` of an instance that is older than the caller's lock.
 
-Django forgets what it has loaded, and has no signal for a reload. So this wraps four public methods.
+Django forgets what it has loaded, and has no signal for a reload. So this wraps three public methods.
 """
 
 from __future__ import annotations
 
 import functools
 import importlib
-import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Any
 
-from ._django import django_db
-from ._hold import writing_holds
-from ._outdated import has_changed, outdated
-
-
-class _Loaded(tuple[float, Any, Any]):
-    """The time at which an instance got its values, their names, and those values."""
-
-    __slots__ = ()
-
-    def __reduce__(self) -> tuple[object, ...]:
-        """A pickle, as in a cache, does not grow, and can be read without Simba."""
-        return tuple, ()
+from ._changes import Change, Save, current_save
+from ._django import django_db, table_name
+from ._django_loaded import Loaded, fields_of, loading, record_of, remember, undo_on_rollback
+from ._grant import Grant
+from ._hold import held_leases, writing_holds
+from ._outdated import Overwrite, outdated
+from ._transaction import checking_transactions
+from ._values import has_changed, is_time_between
 
 
 @functools.cache
 def watch_instances() -> None:
-    models = importlib.import_module("django.db.models")
-    model, load = models.Model, models.Model.from_db.__func__
+    model = importlib.import_module("django.db.models").Model
+    model.from_db = classmethod(loading(model.from_db.__func__))
 
-    def from_db(cls: type[Any], /, db: str, field_names: Any, values: Any, **options: object) -> object:
-        instance = load(cls, db, field_names, values, **options)
-        instance._state.simba_loaded = _Loaded((time.monotonic(), field_names, values))
-        return instance
-
-    model.from_db = classmethod(from_db)
-    _wrap(model, "save_base", _around_save)
-    _wrap(model, "refresh_from_db", _around_refresh)
-    _wrap(models.QuerySet, "update", _around_update)
+    # A package such as django-model-utils may have put the original methods into a model already.
+    for kind in set(_with_subclasses(model)):
+        for name, wrap in ("save_base", _saving), ("refresh_from_db", _refreshing):
+            if name in vars(kind):
+                method = getattr(kind, name)
+                setattr(kind, name, functools.wraps(method)(wrap(method)))
 
 
-def _wrap(kind: type, name: str, around: Callable[..., object]) -> None:
-    method = getattr(kind, name)
-    setattr(kind, name, functools.wraps(method)(lambda *args, **kwargs: around(method, *args, **kwargs)))
+def _with_subclasses(kind: Any) -> Iterator[type]:
+    yield kind
+    for subclass in kind.__subclasses__():
+        yield from _with_subclasses(subclass)
 
 
-def _around_save(save: Callable[..., None], instance: Any, /, *args: object, **kwargs: Any) -> None:
-    if kwargs.get("using") == instance._state.db and not instance._state.adding:
-        _refuse_outdated(instance, kwargs.get("update_fields"))
+def _saving(method: Callable[..., object]) -> Callable[..., object]:
+    def save_base(instance: Any, /, *args: object, **kwargs: Any) -> object:
+        state = instance._state
+        loaded = record_of(state)
+        names = kwargs.get("update_fields")
+        if (held_leases or checking_transactions) and loaded and not state.adding:
+            _refuse_outdated(instance, Loaded(*loaded), kwargs.get("using") or state.db, names)
 
-    save(instance, *args, **kwargs)
-    _remember(instance, kwargs.get("update_fields"))
+        outer = current_save.get()
+        save = outer if outer and outer.state == id(state) else Save(instance, loaded)
+        token = current_save.set(save)
+        try:
+            result = method(instance, *args, **kwargs)
+        finally:
+            current_save.reset(token)
 
+        if save.part:
+            undo_on_rollback(state, save.part, loaded)
+        remember(instance, names, is_saved=True)
+        return result
 
-def _around_refresh(
-    refresh: Callable[..., None],
-    instance: Any,
-    /,
-    using: object = None,
-    fields: Any = None,
-    *args: object,
-    **kwargs: object,
-) -> None:
-    fields = None if fields is None else list(fields)
-    refresh(instance, using, fields, *args, **kwargs)
-    _remember(instance, fields)
-
-
-def _around_update(update: Callable[..., int], rows: Any, /, **values: object) -> int:
-    count = update(rows, **values)
-    _own_updates(rows.db)[rows.model._meta.concrete_model] = time.monotonic()
-    return count
+    return save_base
 
 
-def _own_updates(alias: str) -> dict[type, float]:
-    """When the caller last changed each model without an instance. The newer value may then be its own."""
-    updates: dict[type, float] = vars(django_db().connections[alias]).setdefault("_simba_updated_at", {})
-    return updates
+def _refreshing(method: Callable[..., object]) -> Callable[..., object]:
+    def refresh_from_db(instance: Any, /, *args: Any, **kwargs: Any) -> object:
+        if kwargs.get("fields") is not None:
+            kwargs["fields"] = list(kwargs["fields"])
+
+        # An earlier rollback must not undo this reload.
+        record_of(instance._state)
+        result = method(instance, *args, **kwargs)
+        remember(instance, args[1] if len(args) > 1 else kwargs.get("fields"), is_saved=False)
+        return result
+
+    return refresh_from_db
 
 
-def _fields(instance: Any, names: Collection[str] | None) -> list[Any]:
-    fields = (field for field in instance._meta.concrete_fields if field.attname in vars(instance))
-    return [field for field in fields if names is None or field.name in names or field.attname in names]
+def _refuse_outdated(instance: Any, loaded: Loaded, alias: str, names: Collection[str] | None) -> None:
+    grants = {grant for hold in writing_holds() if hold.checks_outdated for grant in hold.grants}
+    for transaction in checking_transactions.copy():
+        if transaction._handle() is django_db().connections[alias]:
+            grants |= transaction.checking
 
-
-def _loaded(instance: Any) -> tuple[float, dict[str, object]]:
-    loaded_at, names, values = getattr(instance._state, "simba_loaded", ()) or (time.monotonic(), (), ())
-    return loaded_at, dict(zip(names, values, strict=False))
-
-
-def _remember(instance: Any, names: Collection[str] | None) -> None:
-    if names is None:
-        # Every `save()` pays for this, so it does not search the fields.
-        loaded_at, loaded = time.monotonic(), vars(instance).copy()
-        del loaded["_state"]
-    else:
-        loaded_at, loaded = _loaded(instance)
-        loaded |= {field.attname: vars(instance)[field.attname] for field in _fields(instance, names)}
-
-    instance._state.simba_loaded = _Loaded((loaded_at, loaded, loaded.values()))
-
-
-def _refuse_outdated(instance: Any, names: Collection[str] | None) -> None:
-    if not (holds := writing_holds()):
+    # A replica may lag behind the lock's last owner.
+    is_from_replica = alias != instance._state.db
+    is_old = any(is_from_replica or loaded.at < grant.acquired_at for grant in grants)
+    if not is_old or (is_from_replica and not _is_replica(instance, alias)):
         return
 
-    meta, alias = instance._meta, instance._state.db
-    loaded_at, loaded = _loaded(instance)
-    is_older = any(loaded_at < hold.grants[-1].acquired_at for hold in holds)
-    is_same_row = instance.pk is not None and loaded.get(meta.pk.attname) == instance.pk
-    if not (is_older and is_same_row) or _own_updates(alias).get(meta.concrete_model, 0) > loaded_at:
+    values = loaded.by_name()
+    row = loaded.by_column(type(instance))
+    if not _is_same_row(instance, row):
         return
-
-    fields = (field for field in _fields(instance, names) if field.attname in loaded)
-    written = [field.attname for field in fields if _is_replaced(field, instance, loaded[field.attname])]
-    rows = meta.base_manager.using(alias).filter(pk=instance.pk).order_by()
 
     connection = django_db().connections[alias]
+    fields = [field for field in fields_of(instance, names) if _is_replaced(field, instance, loaded, values)]
+
+    for field, stored in _stored_values(instance, connection, fields):
+        name = field.attname
+        if not has_changed(values[name], stored) or _is_own_conversion(field, loaded, values[name], stored):
+            continue
+
+        table = table_name(field).rpartition(".")[2]
+        overwrite = Overwrite(table, field.column, values[name], stored, instance.__dict__[name], row)
+        changes = _own_changes(instance, connection, grants, since=loaded.renewed_at.get(name, loaded.at))
+        if not overwrite.is_safe(grants, changes):
+            raise outdated(instance._meta.object_name, name, "refresh_from_db()")
+
+
+def _is_same_row(instance: Any, row: Mapping[str, object]) -> bool:
+    keys = getattr(instance._meta, "pk_fields", [instance._meta.pk])
+    return instance.pk is not None and all(
+        row.get(key.column) == getattr(instance, key.attname) for key in keys
+    )
+
+
+def _stored_values(instance: Any, connection: Any, fields: list[Any]) -> Iterator[tuple[Any, object]]:
+    rows = instance._meta.base_manager.using(connection.alias).filter(pk=instance.pk).order_by()
     if connection.vendor == "mysql" and connection.in_atomic_block:
         # Only a locking read sees past a snapshot.
         rows = rows.select_for_update()
 
-    for row in rows.values(*written) if written else ():
-        for name, stored in row.items():
-            if has_changed(loaded[name], stored):
-                raise outdated(meta.object_name, name, "refresh_from_db()")
+    for row in rows.values_list(*(field.attname for field in fields)) if fields else ():
+        yield from zip(fields, row, strict=True)
 
 
-def _is_replaced(field: Any, instance: Any, loaded: object) -> bool:
-    """Whether saving replaces the stored value, and `loaded` cannot have been changed in place."""
-    is_computed = field.generated or hasattr(vars(instance)[field.attname], "resolve_expression")
-    is_token = hasattr(field, "get_placeholder")
+def _is_replica(instance: Any, alias: str) -> bool:
+    """Otherwise the save copies the instance to another database."""
+    db = django_db()
+    names = {db.connections.settings.get(one, {}).get("NAME") for one in (alias, instance._state.db)}
+    return len(names) == 1 or bool(alias == db.router.db_for_write(type(instance), instance=instance))
+
+
+def _is_replaced(field: Any, instance: Any, loaded: Loaded, values: Mapping[str, object]) -> bool:
+    """Whether saving replaces the stored value, and the loaded one is known."""
+    name = field.attname
+    if name not in values or (isinstance(values[name], dict | list) and name not in loaded.copies):
+        return False
+
+    kind = field.get_internal_type()
+    is_computed = any(hasattr(one, "resolve_expression") for one in (values[name], instance.__dict__[name]))
+    is_token = kind == "BigIntegerField" and hasattr(field, "get_placeholder")
+    # Other packages have fields like those with `auto_now`.
+    sets_itself = kind == "DateTimeField" and not type(field).pre_save.__module__.startswith("django.")
     return not (
-        is_computed or is_token or getattr(field, "auto_now", False) or isinstance(loaded, dict | list)
+        field.generated or is_computed or is_token or sets_itself or getattr(field, "auto_now", False)
     )
+
+
+def _is_own_conversion(field: Any, loaded: Loaded, old: object, stored: object) -> bool:
+    """A save may store another value than the instance has: the field's form of it, or a trigger's time."""
+    if not (loaded.is_saved or field.attname in loaded.renewed_at):
+        return False
+    if old is not None and loaded.is_saved and is_time_between(stored, loaded.at - 1, loaded.at):
+        return True
+    return isinstance(old, str) and bool(field.get_prep_value(old) == field.get_prep_value(stored))
+
+
+def _own_changes(instance: Any, connection: Any, grants: set[Grant], since: float) -> Iterator[Change]:
+    transaction = vars(connection).get("_simba_transaction")
+    sent = [*(transaction.changes if transaction else ())]
+    sent += [change for grant in grants for change in grant.changes.copy()]
+
+    for change in sent:
+        if change.at < since or (change.part and change.part.is_undone):
+            continue
+
+        save = change.source
+        before = Loaded(*save.loaded).by_column(save.model) if isinstance(save, Save) and save.loaded else {}
+        yield change._replace(before=before) if _is_same_row(instance, before) else change

@@ -158,15 +158,16 @@ def models_that_convert(table: str, column: str, value: object) -> Iterator[str]
     if field and _django_converts(field):
         yield field.model.__name__
 
-    mappers = sys.modules.get("sqlalchemy.orm.mapper")
-    for registry in getattr(mappers, "_all_registries", tuple)():
-        for mapper in registry.mappers:
-            if getattr(mapper.local_table, "fullname", None) != table:
-                continue
-            if any(
-                one.name == column and _sqlalchemy_converts(one.type, value) for one in mapper.local_table.c
-            ):
-                yield mapper.class_.__name__
+    for mapper in all_mappers():
+        if getattr(mapper.local_table, "fullname", None) != table:
+            continue
+        if any(one.name == column and _sqlalchemy_converts(one.type, value) for one in mapper.local_table.c):
+            yield mapper.class_.__name__
+
+
+def all_mappers() -> list[Any]:
+    registries: Any = getattr(sys.modules.get("sqlalchemy.orm.mapper"), "_all_registries", tuple)()
+    return [mapper for registry in registries for mapper in registry.mappers]
 
 
 def _django_converts(field: object) -> bool:

@@ -122,6 +122,7 @@ fn on_sqlite() {
         "test_fencing.py",
         "test_transactions.py",
         "test_kept_locks.py",
+        "test_outdated.py",
         "test_sqlite.py",
     ]);
 }
@@ -137,13 +138,13 @@ fn on_postgres() {
 }
 
 #[test]
-fn deadlocks_on_postgres() {
-    with_postgres(&["test_kept_locks.py"]);
+fn kept_locks_and_old_objects_on_postgres() {
+    with_postgres(&["test_kept_locks.py", "test_outdated.py"]);
 }
 
 #[test]
-fn deadlocks_on_mariadb() {
-    with_mariadb(&["test_kept_locks.py"]);
+fn kept_locks_and_old_objects_on_mariadb() {
+    with_mariadb(&["test_kept_locks.py", "test_outdated.py"]);
 }
 
 #[test]
@@ -308,7 +309,8 @@ fn with_versions(versions: &str) {
 
     pytest_in(&environment, "memory:", &["test_lock_api.py", "test_schedules.py"]);
     pytest_in(&environment, "memory:", &["test_threads.py", "test_failed_blocks.py", "-k", "not tracers"]);
-    pytest_in(&environment, &url, &["test_fencing.py", "test_transactions.py", "test_kept_locks.py"]);
+    pytest_in(&environment, &url, &["test_fencing.py", "test_transactions.py"]);
+    pytest_in(&environment, &url, &["test_kept_locks.py", "test_outdated.py"]);
     pytest_in(&environment, &url, &["test_programs.py"]);
     pytest_in(&environment, &url, DJANGO_STORE);
 }

@@ -95,7 +95,12 @@ def test_the_tests_of_a_project_pass_and_take_no_real_lease(manage, database, pr
     production.ready(TIMEOUT)
     with production.lock(name):
         assert "Destroying test database" in manage(
-            "test", "shop.test_models", "shop.test_transactions", "shop.test_store.Store", *parallel
+            "test",
+            "shop.test_models",
+            "shop.test_transactions",
+            "shop.test_outdated",
+            "shop.test_store.Store",
+            *parallel,
         )
         manage("test", "shop.test_requests", HAS_USERS="1")
         assert "Creating test database" not in manage("test", "shop.test_store", LOCK_WHEN_READY="1")

@@ -1,4 +1,5 @@
 import uuid
+from datetime import UTC, datetime, timedelta
 
 from django.db import models
 
@@ -37,6 +38,8 @@ class Order(models.Model):
     state = models.CharField(default="new", max_length=20)
     price = models.DecimalField(default=0, max_digits=10, decimal_places=2)
     items = models.JSONField(default=list)
+    paid_until = models.DateTimeField(default=datetime(2020, 1, 1, tzinfo=UTC))
+    credit = models.DurationField(default=timedelta(0))
     changed = models.DateTimeField(auto_now=True)
     fencing_token = TokenField()
 
@@ -60,3 +63,16 @@ class Entry(models.Model):
     book = models.IntegerField()
     line = models.IntegerField()
     fencing_token = TokenField()
+
+
+class Tracked(models.Model):
+    """As with the `FieldTracker` of django-model-utils, it has Django's methods before Simba wraps them."""
+
+    balance = models.IntegerField(default=0)
+
+    save_base = models.Model.save_base
+    refresh_from_db = models.Model.refresh_from_db
+
+
+class Payment(models.Model):
+    account = models.ForeignKey(Account, models.CASCADE)

@@ -1,7 +1,8 @@
-import pickle
+import threading
 import warnings
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
+from unittest import mock, skipUnless
 
 from asgiref.sync import async_to_sync
 from django.db import connection, connections, transaction
@@ -11,7 +12,7 @@ from django.test import TestCase, TransactionTestCase
 import simba_lease as simba
 from simba_lease.django import admit, client, fence
 
-from .models import Account, Entry, Label, Order, Savings, Secret
+from .models import Account, Entry, Label, Order, Payment, Savings, Secret
 
 
 def deposit(pk, **options):
@@ -110,58 +111,42 @@ class Kept(TransactionTestCase):
         with ThreadPoolExecutor(1) as pool:
             pool.submit(request).result()
 
+    def test_a_plain_call_holds_the_lock_until_the_commit(self):
+        self.assertRaisesRegex(simba.FenceError, "atomic", self.lock.hold_until_commit, connection)
+
+        for hold in self.lock.hold_until_commit, async_to_sync(self.lock.hold_until_commit_async):
+            with transaction.atomic():
+                self.assertEqual(hold(connection).token, hold(connection).token)
+                self.assertTrue(self.lock.locked())
+            self.assertFalse(self.lock.locked())
+
+    @skipUnless(connection.vendor == "postgresql", "the others check a foreign key immediately")
+    def test_a_commit_that_waits_for_the_row_of_a_waiter_gives_up(self):
+        self.enterContext(mock.patch.object(client._session().locks, "lease", 0.2))
+        both = threading.Barrier(2)
+        hooks = []
+
+        def row_first():
+            with transaction.atomic():
+                Account.objects.select_for_update().get()
+                both.wait(60)
+                deposit(self.pk)
+
+        with ThreadPoolExecutor(1) as pool:
+            with self.assertRaises(simba.Deadlock), transaction.atomic():
+                transaction.on_commit(lambda: hooks.append("rolled back"))
+                with self.lock:
+                    Payment.objects.create(account_id=self.pk)
+                rival = pool.submit(elsewhere, row_first)
+                both.wait(60)
+            rival.result()
+
+        deposit(self.pk)
+        self.assertEqual((Account.objects.get().balance, Payment.objects.count(), hooks), (2, 0, []))
+
     def test_a_fence_rejects_earlier_owners_at_once(self):
         self.assertEqual(fence(Account, self.pk, 7).token, 7)
         self.assertRaises(simba.Stale, fence, Account, self.pk, 6)
-
-
-class LoadedEarlier(TransactionTestCase):
-    def test_an_outdated_instance_is_refused_until_it_is_reloaded(self):
-        created = Account.objects.create()
-        for account in created, Account.objects.get():
-            elsewhere(deposit, account.pk)
-
-            with transaction.atomic(), client.lock("account", key=account.pk, wait=60):
-                account.balance += 1
-                self.assertRaisesRegex(simba.FenceError, "'balance'.*refresh_from_db", account.save)
-                account.refresh_from_db()
-                account.balance += 1
-                account.save()
-        self.assertEqual(Account.objects.get().balance, 4)
-
-    def test_an_instance_that_overwrites_nothing_is_saved(self):
-        def claim(order):
-            Order.objects.update(state="claimed")
-            order.state = "paid"
-
-        def changed_elsewhere(order):
-            elsewhere(lambda: Order.objects.update(price=F("price") + 1))
-            order.price = F("price") + 1
-
-        for change in (
-            lambda order: order.items.append(1),
-            lambda order: elsewhere(lambda: Order.objects.get().save()),
-            lambda order: elsewhere(fence, Order, order.pk, 7),
-            claim,
-            changed_elsewhere,
-        ):
-            Order.objects.all().delete()
-            order = Order.objects.create(price=0.1 + 0.2)
-            change(order)
-            with client.lock("order"):
-                order.save()
-
-    def test_other_fields_may_have_changed(self):
-        order = Order.objects.create()
-        elsewhere(lambda: Order.objects.update(price=5))
-        with client.lock("order"):
-            order.save(update_fields=["state"])
-        with client.lock("api", transaction=False):
-            order.save()
-
-    def test_a_pickle_of_an_instance_does_not_need_simba(self):
-        Label.objects.create()
-        self.assertNotIn(b"simba_lease", pickle.dumps(Label.objects.get()))
 
 
 class InTests(TestCase):
