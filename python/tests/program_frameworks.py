@@ -112,8 +112,14 @@ class WithSession:
             return elsewhere(hold, lock, block.is_decorated, self.db, body)
         return hold(lock, block.is_decorated, self.db, body)
 
+    def lock_until_commit(self, lock):
+        return lock.hold_until_commit(self.named)
+
     def interrupt(self):
         raise Interrupted
+
+    def execute(self, sql):
+        self.db.execute(sa.text(sql), bind_arguments={"mapper": Account})
 
     def scalar(self, sql):
         return self.db.scalar(sa.text(sql), bind_arguments={"mapper": Account})
@@ -123,6 +129,12 @@ class WithSession:
 
     def add_one(self, account, column):
         setattr(account, column, getattr(account, column) + 1)
+
+    def add_one_in_sql(self, account):
+        # The expression would replace a change that is still pending.
+        self.flush()
+        account.balance = Account.balance + 1
+        self.flush()
 
     def flush(self):
         self.db.flush()
@@ -155,6 +167,9 @@ class WithConnection(WithSession):
     def __init__(self, engine, isolation):
         self.db = self.named = engine.connect()
 
+    def execute(self, sql):
+        self.db.execute(sa.text(sql))
+
     def scalar(self, sql):
         return self.db.scalar(sa.text(sql))
 
@@ -164,6 +179,9 @@ class WithConnection(WithSession):
     def add_one(self, account, column):
         values = {column: getattr(account, column) + 1}
         self.db.execute(sa.update(Account).filter_by(id=account.id).values(values))
+
+    def add_one_in_sql(self, account):
+        self.db.execute(sa.update(Account).filter_by(id=account.id).values(balance=Account.balance + 1))
 
     def flush(self):
         pass
@@ -193,6 +211,9 @@ class WithAsyncSession(WithSession):
             return await self.named.run_sync(lambda _: body(term))
 
         return self.runner.run(hold_async(lock, block.is_decorated, self.named, in_greenlet))
+
+    def lock_until_commit(self, lock):
+        return self.runner.run(lock.hold_until_commit_async(self.named))
 
     def interrupt(self):
         asyncio.current_task().cancel()
@@ -231,6 +252,10 @@ class WithDjango(WithSession):
             return hold(lock, block.is_decorated, self.db, body)
         return async_to_sync(hold_async)(lock, block.is_decorated, self.db, sync_to_async(body))
 
+    def execute(self, sql):
+        with self.db.cursor() as cursor:
+            cursor.execute(sql)
+
     def scalar(self, sql):
         with self.db.cursor() as cursor:
             cursor.execute(sql)
@@ -242,6 +267,10 @@ class WithDjango(WithSession):
     def add_one(self, account, column):
         super().add_one(account, column)
         account.save(update_fields=[column])
+
+    def add_one_in_sql(self, account):
+        account.balance = models.F("balance") + 1
+        account.save(update_fields=["balance"])
 
     def flush(self):
         pass

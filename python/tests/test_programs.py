@@ -1,8 +1,9 @@
 """Generates small programs that book deposits under locks, disturbs them, and checks five invariants.
 
-1. A deposit whose commit returned is never lost. Only one that has read too early may be refused instead.
+1. A deposit whose commit returned is never lost. One that has read too early may be refused instead, and
+   an old object only if a rival has changed its row since.
 2. A deposit that was rejected, or whose commit raised, is never stored.
-3. An owner without a rival or a loss never fails. If it has fenced, that holds however long it is idle.
+3. An owner without a rival or a loss never fails. Without an `idle_timeout`, however slow it is.
 4. Nobody waits for their own lock, also not through a rival that waits for their row.
 5. Simba's hooks never make the application's own signals and listeners fail.
 
@@ -17,6 +18,8 @@ import random
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, nullcontext
+from dataclasses import replace
+from itertools import cycle
 from typing import NamedTuple
 
 import django.db
@@ -69,12 +72,18 @@ SHAPES = (
     "commits inside, then deposits",
 )
 
+RARELY = st.sampled_from([False, False, True])
+
 BLOCKS = st.builds(
     Block,
     key=st.sampled_from(KEYS),
     protection=st.sampled_from(["nothing", "lease", "admit", "write", "late admit", "admit in a listener"]),
     wait=st.sampled_from([None, 0, TIMEOUT]),
     savepoint=st.sampled_from([None, None, "released", "rolled back"]),
+    is_plain_call=RARELY,
+    has_idle_timeout=RARELY,
+    adds_in_sql=RARELY,
+    own_statement=st.sampled_from([None, "another column", "another row"]),
     events=st.dictionaries(st.sampled_from(STEPS), st.sampled_from(EVENTS), max_size=3),
 )
 REQUESTS = st.builds(
@@ -90,6 +99,26 @@ GENERATED = st.builds(
     store=st.sampled_from(["memory", "memory", "memory, with renewals", "database"]),
     lock=st.sampled_from(["name", "key", "semaphore"]),
     requests=st.lists(REQUESTS, min_size=1, max_size=3),
+)
+
+
+def with_old_objects(program, rivals):
+    """Few of the others reach the write of an object that is older than a rival's deposit."""
+    rivals = cycle(rivals)
+    requests = []
+
+    for request in program.requests:
+        blocks = [
+            replace(block, protection="nothing", events={"before the lock": next(rivals)})
+            for block in request.blocks
+        ]
+        requests.append(Request("framework, which reads", blocks, loses_connection=False))
+
+    return replace(program, isolation=LEVELS[0], keeps_instances=True, requests=requests)
+
+
+OLD_OBJECTS = st.builds(
+    with_old_objects, GENERATED, st.lists(st.sampled_from(["", "rival", "idle"]), min_size=1, max_size=4)
 )
 
 
@@ -159,9 +188,10 @@ def test_a_program_keeps_the_invariants(engines, framework, is_fresh):
         database=None,
         suppress_health_check=[HealthCheck.too_slow],
     )
-    for first in range(0, programs, PROGRAMS_PER_SEED):
-        seeded = seed(f"{number} {first} {framework.__name__} {engines[LEVELS[0]].name}")
-        seeded(limits(given(program=GENERATED)(check)))()
+    for generated, count in (GENERATED, programs), (OLD_OBJECTS, programs // 2):
+        for first in range(0, count, PROGRAMS_PER_SEED):
+            seeded = seed(f"{number} {first} {framework.__name__} {engines[LEVELS[0]].name}")
+            seeded(limits(given(program=generated)(check)))()
 
     print(dict(counts))
     assert counts["rival's deposits"], "the rival never deposits"
