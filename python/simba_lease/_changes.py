@@ -48,10 +48,10 @@ class Save:
 
     __slots__ = "loaded", "model", "part", "state"
 
-    def __init__(self, instance: Any, loaded: tuple[Any, ...]) -> None:
-        self.model = type(instance)
-        self.state = id(instance._state)
-        self.loaded = loaded
+    def __init__(self, instance: Any) -> None:
+        self.model = instance.__class__
+        self.state = instance._state
+        self.loaded = instance._state.simba_loaded
         self.part: Part | None = None
         """That of its update, if that is in a transaction."""
 

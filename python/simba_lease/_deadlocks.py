@@ -30,7 +30,7 @@ _SPREAD = 0.15
 """The share by which limits differ with the lock, for rings in which the order leaves several sides equal."""
 
 # The program's own limit stays. MySQL and SQLite have one by default.
-_SET_ROW_LIMIT = "select set_config('lock_timeout', $1, true) where current_setting('lock_timeout') = '0'"
+_SET_ROW_LIMIT = "select set_config('lock_timeout', '{}', true) where current_setting('lock_timeout') = '0'"
 
 _POSTGRES_TIMEOUT = "55P03"
 _MYSQL_TIMEOUT = 1205
@@ -110,7 +110,7 @@ class RowWaits:
 
         self.is_setting_limit = True
         try:
-            Database(connection).execute(_SET_ROW_LIMIT, str(milliseconds))
+            Database(connection).execute(_SET_ROW_LIMIT.format(milliseconds))
             self._is_limited = True
         finally:
             self.is_setting_limit = False

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection, Mapping
+from functools import lru_cache
 from time import monotonic
 from typing import Any, NamedTuple, TypeAlias
 
 from ._changes import Part
-from ._values import frozen, thawed
+from ._values import copies_of, value_of
 
 Record: TypeAlias = tuple[Any, ...]
 """The fields of a `Loaded`, which takes too long to make for every row. Empty for an unknown instance."""
 
 _CONTAINERS = "JSONField", "ArrayField", "HStoreField"
-_NO_COPIES: Mapping[str, object] = {}
+_NO_COPIES: dict[str, object] = {}
+_NEVER: dict[str, float] = {}
 
 
 class _Unpickled(tuple[Any, ...]):
@@ -30,13 +32,13 @@ class Loaded(NamedTuple):
     values: Any
     copies: Mapping[str, object]
     """Of the values that can be changed in place."""
-    is_saved: bool = False
-    renewed_at: Mapping[str, float] = {}
+    is_saved: bool
+    renewed_at: Mapping[str, float]
     """The fields that it has since saved or reloaded by name."""
 
     def by_name(self) -> dict[str, object]:
         values = dict(zip(self.names, self.values, strict=False))
-        return values | {name: thawed(copy) for name, copy in self.copies.items()}
+        return values | {name: value_of(copy) for name, copy in self.copies.items()}
 
     def by_column(self, model: Any) -> dict[str, object]:
         values = self.by_name()
@@ -54,7 +56,10 @@ class _ContainerNames(dict[Any, list[str]]):
 _containers = _ContainerNames()
 
 
-def loading(load: Callable[..., Any]) -> Callable[..., object]:
+def record_loads(base: Any) -> None:
+    """`base` is the module of `Model`."""
+    load = base.Model.from_db.__func__
+
     def from_db(cls: type[Any], /, db: str, field_names: Any, values: Any, **options: object) -> object:
         # Passing on no options takes longer than this test.
         if options:
@@ -62,24 +67,24 @@ def loading(load: Callable[..., Any]) -> Callable[..., object]:
         else:
             instance = load(cls, db, field_names, values)
 
-        copies = _copies(instance) if _containers[cls] else _NO_COPIES
-        instance._state.simba_loaded = _Unpickled((monotonic(), field_names, values, copies))
+        copies = copies_of(instance.__dict__, _containers[cls]) if _containers[cls] else _NO_COPIES
+        instance._state.simba_loaded = _Unpickled((monotonic(), field_names, values, copies, False, _NEVER))
         return instance
 
-    return from_db
+    base.ModelState.simba_loaded = base.ModelState.simba_undos = ()
+    base.Model.from_db = classmethod(from_db)
 
 
-def record_of(state: Any) -> Record:
-    """It first forgets the saves that were rolled back."""
-    if undos := getattr(state, "simba_undos", ()):
-        state.simba_loaded = next((old for part, old in undos if part.is_undone), state.simba_loaded)
-        state.simba_undos = _Unpickled([(part, old) for part, old in undos if part.is_open])
-    return getattr(state, "simba_loaded", ())
+def undo_rolled_back(state: Any) -> None:
+    """Forgets the saves that were rolled back."""
+    undos = state.simba_undos
+    state.simba_loaded = next((old for part, old in undos if part.is_undone), state.simba_loaded)
+    state.simba_undos = _Unpickled([(part, old) for part, old in undos if part.is_open])
 
 
 def undo_on_rollback(state: Any, part: Part, old: Record) -> None:
     """It follows the first and the latest save of a transaction."""
-    undos = getattr(state, "simba_undos", ())
+    undos = state.simba_undos
     if not (undos and undos[-1][0] is part):
         state.simba_undos = _Unpickled((*undos[:1], (part, old)))
 
@@ -88,34 +93,35 @@ def remember(instance: Any, names: Collection[str] | None, is_saved: bool) -> No
     """The instance has saved or reloaded these fields, or all."""
     state = instance._state
     now = monotonic()
-    copies = _copies(instance) if _containers[type(instance)] else _NO_COPIES
+    containers = _containers[instance.__class__]
 
     if names is None:
         # Every `save()` pays for this, so it does not search the fields.
         values = instance.__dict__.copy()
         del values["_state"]
-        state.simba_loaded = _Unpickled((now, values, values.values(), copies, is_saved))
+        copies = copies_of(values, containers) if containers else _NO_COPIES
+        state.simba_loaded = _Unpickled((now, values, values.values(), copies, is_saved, _NEVER))
         return
 
-    old = Loaded(*getattr(state, "simba_loaded", ()) or (now, (), (), _NO_COPIES))
-    renewed = {field.attname: instance.__dict__[field.attname] for field in fields_of(instance, names)}
-    values = dict(zip(old.names, old.values, strict=False)) | renewed
-    copies = {**old.copies, **{name: copies[name] for name in copies.keys() & renewed}}
-    renewed_at = {**old.renewed_at, **dict.fromkeys(renewed, now)}
-
-    state.simba_loaded = _Unpickled((old.at, values, values.values(), copies, old.is_saved, renewed_at))
-
-
-def fields_of(instance: Any, names: Collection[str] | None) -> list[Any]:
-    """Leaves out those that are deferred."""
+    unknown = now, (), (), _NO_COPIES, False, _NEVER
+    at, old_names, old_values, copies, was_saved, renewed_at = state.simba_loaded or unknown
     present = instance.__dict__
-    return [
-        field
-        for field in instance._meta.concrete_fields
-        if field.attname in present and (names is None or field.name in names or field.attname in names)
-    ]
+    renewed = {
+        name: present[name] for name in _attnames(instance.__class__, frozenset(names)) if name in present
+    }
+    values = dict(zip(old_names, old_values, strict=False)) | renewed
+    renewed_at = renewed_at | dict.fromkeys(renewed, now)
+    if containers:
+        copies = copies | copies_of(renewed, containers)
+
+    state.simba_loaded = _Unpickled((at, values, values.values(), copies, was_saved, renewed_at))
 
 
-def _copies(instance: Any) -> dict[str, object]:
-    values = instance.__dict__
-    return {name: frozen(values[name]) for name in _containers[type(instance)] if name in values}
+@lru_cache(maxsize=1024)
+def _attnames(model: Any, names: frozenset[str]) -> list[str]:
+    return [field.attname for field in fields_named(model, names)]
+
+
+def fields_named(model: Any, names: Collection[str] | None) -> list[Any]:
+    fields = model._meta.concrete_fields
+    return [field for field in fields if names is None or field.name in names or field.attname in names]

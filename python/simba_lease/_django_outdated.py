@@ -12,7 +12,7 @@ from typing import Any
 
 from ._changes import Change, Save, current_save
 from ._django import django_db, table_name
-from ._django_loaded import Loaded, fields_of, loading, record_of, remember, undo_on_rollback
+from ._django_loaded import Loaded, fields_named, record_loads, remember, undo_on_rollback, undo_rolled_back
 from ._grant import Grant
 from ._hold import held_leases, writing_holds
 from ._outdated import Overwrite, outdated
@@ -22,11 +22,11 @@ from ._values import has_changed, is_time_between
 
 @functools.cache
 def watch_instances() -> None:
-    model = importlib.import_module("django.db.models").Model
-    model.from_db = classmethod(loading(model.from_db.__func__))
+    base = importlib.import_module("django.db.models.base")
+    record_loads(base)
 
     # A package such as django-model-utils may have put the original methods into a model already.
-    for kind in set(_with_subclasses(model)):
+    for kind in set(_with_subclasses(base.Model)):
         for name, wrap in ("save_base", _saving), ("refresh_from_db", _refreshing):
             if name in vars(kind):
                 method = getattr(kind, name)
@@ -42,13 +42,17 @@ def _with_subclasses(kind: Any) -> Iterator[type]:
 def _saving(method: Callable[..., object]) -> Callable[..., object]:
     def save_base(instance: Any, /, *args: object, **kwargs: Any) -> object:
         state = instance._state
-        loaded = record_of(state)
+        if state.simba_undos:
+            undo_rolled_back(state)
+
+        loaded = state.simba_loaded
         names = kwargs.get("update_fields")
         if (held_leases or checking_transactions) and loaded and not state.adding:
             _refuse_outdated(instance, Loaded(*loaded), kwargs.get("using") or state.db, names)
 
+        # One save passes here twice if a model has its own `save_base`.
         outer = current_save.get()
-        save = outer if outer and outer.state == id(state) else Save(instance, loaded)
+        save = outer if outer and outer.state is state else Save(instance)
         token = current_save.set(save)
         try:
             result = method(instance, *args, **kwargs)
@@ -69,7 +73,7 @@ def _refreshing(method: Callable[..., object]) -> Callable[..., object]:
             kwargs["fields"] = list(kwargs["fields"])
 
         # An earlier rollback must not undo this reload.
-        record_of(instance._state)
+        undo_rolled_back(instance._state)
         result = method(instance, *args, **kwargs)
         remember(instance, args[1] if len(args) > 1 else kwargs.get("fields"), is_saved=False)
         return result
@@ -95,7 +99,9 @@ def _refuse_outdated(instance: Any, loaded: Loaded, alias: str, names: Collectio
         return
 
     connection = django_db().connections[alias]
-    fields = [field for field in fields_of(instance, names) if _is_replaced(field, instance, loaded, values)]
+    fields = [
+        field for field in fields_named(instance, names) if _is_replaced(field, instance, loaded, values)
+    ]
 
     for field, stored in _stored_values(instance, connection, fields):
         name = field.attname
@@ -136,7 +142,9 @@ def _is_replica(instance: Any, alias: str) -> bool:
 def _is_replaced(field: Any, instance: Any, loaded: Loaded, values: Mapping[str, object]) -> bool:
     """Whether saving replaces the stored value, and the loaded one is known."""
     name = field.attname
-    if name not in values or (isinstance(values[name], dict | list) and name not in loaded.copies):
+    if name not in values or name not in instance.__dict__:
+        return False
+    if isinstance(values[name], dict | list) and name not in loaded.copies:
         return False
 
     kind = field.get_internal_type()

@@ -13,7 +13,7 @@ from ._changes import Change, new_changes
 from ._grant import Grant
 from ._hold import held_leases, record_change, writing_holds
 from ._outdated import Overwrite, outdated
-from ._values import frozen, has_changed, thawed
+from ._values import copies_of, has_changed, value_of
 
 _ROWS_PER_QUERY = 500
 
@@ -146,7 +146,7 @@ def _writes(state: Any, fenced: Mapping[str, object]) -> dict[str, _Write]:
         column = one.columns[0]
         history = state.attrs[one.key].history
         assigned = [fenced[name] for name in (one.key, column.name) if name in fenced] or history.added
-        loaded = [thawed(copies[one.key])] if one.key in copies else history.deleted or history.unchanged
+        loaded = [value_of(copies[one.key])] if one.key in copies else history.deleted or history.unchanged
 
         if assigned and loaded and hasattr(column, "table") and not _is_computed(column, assigned[0]):
             writes[one.key] = _Write(loaded[0], assigned[0])
@@ -211,11 +211,11 @@ def copy_containers(mapper: Any, _class: object = None) -> None:
     ]
 
     def copy(state: Any, _context: object = None, only: Any = None) -> None:
-        copies = vars(state).setdefault("_simba_copies", {})
-        values = state.dict
-        for name in names:
-            if name in values and (only is None or name in only):
-                copies[name] = frozen(values[name])
+        if only is None:
+            state._simba_copies = copies_of(state.dict, names)
+        else:
+            renewed = copies_of(state.dict, [name for name in names if name in only])
+            state._simba_copies = vars(state).get("_simba_copies", {}) | renewed
 
     listeners = {
         "load": copy,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import marshal
 import math
 import time
+from collections.abc import Iterable, Mapping
 from datetime import UTC, date, datetime, timedelta
 from datetime import time as time_of_day
 from decimal import Decimal
@@ -80,15 +81,19 @@ def is_time_between(value: object, start: float, end: float) -> bool:
     return any(start <= time.monotonic() - (clock - value).total_seconds() <= end for clock in clocks)
 
 
-def frozen(value: Any) -> object:
-    """Returns a copy that survives changes in place. Each load of a JSON value pays for it."""
-    try:
-        return marshal.dumps(value)
-    except ValueError:
-        return _copy(value)
+def copies_of(values: Mapping[str, Any], names: Iterable[str]) -> dict[str, object]:
+    """Returns copies that survive changes in place. Each load of a JSON value pays for this."""
+    copies: dict[str, object] = {}
+    for name in names:
+        if name in values:
+            try:
+                copies[name] = marshal.dumps(values[name])
+            except ValueError:
+                copies[name] = _copy(values[name])
+    return copies
 
 
-def thawed(copy: object) -> object:
+def value_of(copy: object) -> object:
     return marshal.loads(copy) if isinstance(copy, bytes) else copy
 
 

@@ -127,7 +127,9 @@ def test_a_script_succeeds(notes, spawn, file):
     assert spawn(sys.executable, file).wait(TIMEOUT) == 0
 
 
-@pytest.mark.parametrize("file", ["locks.py", "finish.py", "lost.py", "fenced.py", "commit_later.py"])
+@pytest.mark.parametrize(
+    "file", ["locks.py", "finish.py", "lost.py", "fenced.py", "commit_later.py", "until_commit.py"]
+)
 def test_a_script_prints_what_the_manual_shows(notes, spawn, file):
     script = spawn(sys.executable, file)
     output = script.communicate(timeout=TIMEOUT)[0]
