@@ -42,7 +42,7 @@ def environment(project, url, name, tmp_path):
     )
     # No stall of the machine ends a term.
     timing = {"SIMBA_SESSION__LEASE_DURATION": "5m", "SIMBA_SESSION__RENEW_INTERVAL": "5s"}
-    environment = timing | {"PATH": f"{BIN}:{os.environ['PATH']}", "SIMBA_URL": "unused:"}
+    environment = timing | {"PATH": f"{BIN}:{os.environ['PATH']}", "SIMBA_URL": ""}
     if url.startswith("postgres"):
         with psycopg.connect(url, autocommit=True) as db:
             db.execute(f"create database {name}")

@@ -7,7 +7,7 @@ still ignore it.
 from __future__ import annotations
 
 import os
-from urllib.parse import unquote, urlsplit
+from urllib.parse import unquote
 
 from django.core.exceptions import ImproperlyConfigured
 
@@ -34,11 +34,14 @@ def _is_other_place(one: str, other: str) -> bool:
 
 
 def _place(url: str) -> tuple[str, str]:
-    parts = urlsplit(url.strip())
-    kind = parts.scheme.partition("+")[0]
+    """Returns the kind of store, and its database or file. `urlsplit` refuses some lists of hosts."""
+    scheme, _, rest = url.strip().partition("?")[0].partition(":")
+    kind = scheme.partition("+")[0]
     if kind == "sqlite":
-        return kind, os.path.realpath(unquote(parts.netloc + parts.path))
-    return {"postgresql": "postgres", "mariadb": "mysql"}.get(kind, kind), unquote(parts.path).strip("/")
+        return kind, os.path.realpath(unquote(rest.removeprefix("//")))
+
+    database = rest.removeprefix("//").rpartition("@")[2].partition("/")[2]
+    return {"postgresql": "postgres", "mariadb": "mysql"}.get(kind, kind), unquote(database).strip("/")
 
 
 def _has_other_id(own: Client, host_url: str) -> bool:
