@@ -323,7 +323,7 @@ def test_a_loader_uses_djangos_orm_and_leaves_no_connection(script):
         from django.db import connection, connections, models
 
         database = {"ENGINE": "django.db.backends.sqlite3", "NAME": "db.sqlite3"}
-        options = {"ON_ALERT": "builtins.print", "LEASE": 300}
+        options = {"DATABASE": "default", "ON_ALERT": "builtins.print", "LEASE": 300}
         settings.configure(DATABASES={"default": database}, SIMBA=options)
         django.setup()
 
