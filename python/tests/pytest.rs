@@ -110,12 +110,19 @@ fn leftover_threads_and_tasks() {
 }
 
 #[test]
+fn tasks_of_jobs_on_postgres() {
+    with_postgres(&["test_job_tasks.py"]);
+}
+
+#[test]
 fn on_sqlite() {
     with_sqlite(&[
         "test_locks.py",
         "test_work.py",
         "test_fencing.py",
         "test_transactions.py",
+        "test_kept_locks.py",
+        "test_outdated.py",
         "test_sqlite.py",
     ]);
 }
@@ -128,6 +135,16 @@ fn beside_the_sqlite_of_python() {
 #[test]
 fn on_postgres() {
     with_postgres(&["test_fencing.py", "test_transactions.py", "test_settings.py"]);
+}
+
+#[test]
+fn kept_locks_and_old_objects_on_postgres() {
+    with_postgres(&["test_kept_locks.py", "test_outdated.py"]);
+}
+
+#[test]
+fn kept_locks_and_old_objects_on_mariadb() {
+    with_mariadb(&["test_kept_locks.py", "test_outdated.py"]);
 }
 
 #[test]
@@ -293,6 +310,7 @@ fn with_versions(versions: &str) {
     pytest_in(&environment, "memory:", &["test_lock_api.py", "test_schedules.py"]);
     pytest_in(&environment, "memory:", &["test_threads.py", "test_failed_blocks.py", "-k", "not tracers"]);
     pytest_in(&environment, &url, &["test_fencing.py", "test_transactions.py"]);
+    pytest_in(&environment, &url, &["test_kept_locks.py", "test_outdated.py"]);
     pytest_in(&environment, &url, &["test_programs.py"]);
     pytest_in(&environment, &url, DJANGO_STORE);
 }
