@@ -106,7 +106,7 @@ def test_of_two_transactions_that_lock_in_opposite_orders_one_commits(bank, fres
 
     def on_a_host(keys):
         client = bank.cluster.client()
-        shorten(client, 2)
+        shorten(client, 4)
         return lambda: asyncio.run(request_async(client, keys)) if way == "async" else request(client, keys)
 
     first, second = outcomes(on_a_host("ab"), on_a_host("ba"))
