@@ -29,9 +29,9 @@
 //!
 //! # Limits
 //! Replication is asynchronous, so a failover can lose the last writes. The new master waits for the
-//! owners that it may have missed, but a partitioned old one can keep serving its clients. The two tokens then
-//! differ unless they are counted, so a resource that checks them stays safe. A step of the server's wall
-//! clock shifts every lease's expiry. `simba doctor` reports what applies to a server.
+//! owners that it may have missed, but a partitioned old one can keep serving its clients. The two tokens
+//! then differ unless they are counted, so a resource that checks them stays safe. A step of the server's
+//! wall clock shifts every lease's expiry. `simba doctor` reports what applies to a server.
 
 mod admin;
 mod backend;

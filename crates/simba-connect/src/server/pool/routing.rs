@@ -345,7 +345,8 @@ impl<T> Routing<T> {
         self.slots.retain(|slot| slot.calls > 0 || slot.heard_at >= since);
     }
 
-    /// Closes a connection that has been idle for its time, or `at_once` for any time. Otherwise returns when to ask again.
+    /// Closes a connection that has been idle for its time, or `at_once` for any time. Otherwise returns when
+    /// to ask again.
     pub(super) fn close_if_idle(&mut self, slot: Id, at_once: bool, now: Instant) -> Option<Instant> {
         let index = self.index_of(slot)?;
         let slot = &self.slots[index];

@@ -82,7 +82,8 @@ async fn complete(conn: &mut Conn, is_operator: bool) -> Result<(), Error> {
     Ok(())
 }
 
-/// The server may hide the texts of the procedures. Those of a store without floors are outdated all the same.
+/// The server may hide the texts of the procedures. Those of a store without floors are outdated all the
+/// same.
 fn to_replace(found: &Inventory) -> Vec<Object> {
     let outdated = found.outdated(schema::sql());
     let is_outdated = |name: &str| {

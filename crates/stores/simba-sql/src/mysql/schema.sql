@@ -130,20 +130,20 @@ begin
 end $$
 
 -- Takes one lease that seemed free, if it still is, and adds one to p_won. Without a name it only reads the
--- token floors, which each acquire does before its transaction. A procedure of its own would need a grant that
--- existing users lack.
+-- token floors, which each acquire does before its transaction. A procedure of its own would need a grant
+-- that existing users lack.
 --
 -- A replica that is promoted may lack the last grants, and would issue their tokens again. So the first
 -- acquire on another server records floors that are a million above the highest tokens that have arrived. No
--- row of a lease changes until its next grant, so owners keep their tokens, and a name without a row starts at
--- the floor. The servers of Galera and of Group Replication lose no grants, and share their floors.
+-- row of a lease changes until its next grant, so owners keep their tokens, and a name without a row starts
+-- at the floor. The servers of Galera and of Group Replication lose no grants, and share their floors.
 --
 -- Tokens below 2^30 have a floor of their own, so that one name with huge tokens pushes no other out of a
 -- 32-bit column. Those above 2^62 are left out, because every huge name would run out of tokens.
 --
--- The user of a node may only insert into `simba_meta`. So each server has a row `floor_N` with its ID and the
--- low floor, and a row `high_floor_N`. The last ones count. A connection keeps them for only a second, because
--- it can outlive its server's time as the primary.
+-- The user of a node may only insert into `simba_meta`. So each server has a row `floor_N` with its ID and
+-- the low floor, and a row `high_floor_N`. The last ones count. A connection keeps them for only a second,
+-- because it can outlive its server's time as the primary.
 drop procedure if exists simba_take $$
 create procedure simba_take(
     p_session binary(16), p_name varchar(257) character set ascii collate ascii_bin, inout p_won bigint

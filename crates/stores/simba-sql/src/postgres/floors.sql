@@ -68,8 +68,9 @@ create or replace function simba_next_token(p_last bigint) returns bigint langua
     select greatest(p_last + 1, (simba_floors())[case when p_last < 1073741824 then 1 else 2 end])
 $$;
 
--- Advances the sequence of keyed tokens if it went back, or fails. Logical replication leaves it at its start.
--- `sequence.rs` explains the values that show this. A setting saves their reading while the sequence rises.
+-- Advances the sequence of keyed tokens if it went back, or fails. Logical replication leaves it at its
+-- start. `sequence.rs` explains the values that show this. A setting saves their reading while the sequence
+-- rises.
 create or replace function simba_check_sequence() returns bigint language plpgsql as $$
 declare
     setting text := 'simba.drawn_' || 'simba_keyed_token'::regclass::oid;

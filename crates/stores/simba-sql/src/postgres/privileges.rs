@@ -55,8 +55,8 @@ grant usage on sequence {prefix}simba_keyed_token to simba;
 /// [`PUBLIC_ROLES`]. It spares the objects in the array `existing`, whose grants an administrator may have
 /// chosen.
 ///
-/// A role that may delete sessions is a node. It gets the same privileges on the records as on the claims, and
-/// those that the token floors need.
+/// A role that may delete sessions is a node. It gets the same privileges on the records as on the claims,
+/// and those that the token floors need.
 pub(crate) fn on_new_objects(named: Option<&SchemaName>, existing: &str) -> String {
     format!(
         "declare

@@ -31,8 +31,8 @@ fn jumps_once_with(parameters: &str) {
     });
 }
 
-// Guarantee: PostgreSQL, MySQL and MariaDB: after a failover, new tokens are a million higher, and owners keep
-// theirs.
+// Guarantee: PostgreSQL, MySQL and MariaDB: after a failover, new tokens are a million higher, and owners
+// keep theirs.
 #[test]
 fn tokens_jump_once_on_a_standby_that_lagged() {
     jumps_once_with("");
