@@ -437,11 +437,15 @@ impl Store for MariaDbPair {
     }
 }
 
-/// The number of `master`, once a replica follows it.
+/// The number of `master`, once a replica follows it, or was made to fall behind.
 fn replicated_master(servers: &[Redis], master: u16) -> Option<usize> {
-    let link = [format!("master_port:{master}"), "master_link_status:up".into()];
-    let follows =
-        |server: &Redis| server.replication().is_some_and(|info| link.iter().all(|line| info.contains(line)));
+    let link = format!("master_port:{master}");
+    let lags = |server: &Redis| server.cli(&["config", "get", "masterauth"]).trim() != "masterauth";
+    let follows = |server: &Redis| {
+        let info = server.replication().unwrap_or_default();
+        info.contains(&link) && (info.contains("master_link_status:up") || lags(server))
+    };
+
     let number = servers.iter().position(|server| server.port() == master && server.is_master())?;
     servers.iter().any(follows).then_some(number)
 }
