@@ -122,7 +122,7 @@ async fn many_short_locks_get_rising_tokens_and_end_free() {
 // Guarantee: On Redis, an owner renews when its connection breaks, and by default at least every 5 s.
 #[test]
 fn an_owner_that_renews_rarely_learns_of_a_restart() {
-    let mut server = Redis::start();
+    let mut server = simba_services::Redis::start();
     let timing = simba::Timing::builder().lease(secs(7_200));
     let start = |timing| Simba::builder_from_url(&server.url()).unwrap().timing(timing).build().unwrap();
     assert_eq!(start(timing.build().unwrap()).timing().renew(), secs(5));
@@ -131,10 +131,10 @@ fn an_owner_that_renews_rarely_learns_of_a_restart() {
     assert_eq!(owner.timing().renew(), secs(2_400));
     let held = wait(async { owner.lock("deploy").unwrap().acquire().await }).unwrap();
 
-    server.0.kill();
+    server.kill();
     crate::machine::until("the renewal has failed", || {
         owner.status() == simba::observing::SessionStatus::Suspended
     });
-    server.0.start_again();
+    server.start_again();
     crate::machine::until("the term is revoked", || !held.is_valid());
 }
