@@ -1,5 +1,6 @@
 import asyncio
 import logging
+import threading
 from datetime import UTC, datetime
 from unittest.mock import Mock
 
@@ -176,7 +177,7 @@ def test_a_snapshot_follows_the_session_and_its_elections():
 
 
 @pytest.mark.parametrize("kind", ["client", "async_client"])
-@pytest.mark.parametrize("grace", [0, 600, None])
+@pytest.mark.parametrize("grace", [0, 600])
 def test_a_client_of_a_cluster_takes_a_grace_period(kind, grace):
     async def main(client):
         seen = []
@@ -184,11 +185,49 @@ def test_a_client_of_a_cluster_takes_a_grace_period(kind, grace):
         @client.schedule("job", every=0.05)
         def job(tick):
             client.unschedule("job")
-            tick.term.wait(None if grace == 0 else 0.2)
+            tick.term.wait(0.2 if grace else None)
             seen.append(tick.term.is_valid)
 
         client.start()
         return await asyncio.to_thread(until, lambda: seen)
 
     with simba.testing.Cluster() as cluster:
-        assert asyncio.run(main(getattr(cluster, kind)(**{} if grace is None else {"grace": grace}))) == [grace != 0]
+        assert asyncio.run(main(getattr(cluster, kind)(grace=grace))) == [bool(grace)]
+
+
+def test_a_close_lets_a_run_finish_by_default():
+    started, closing, seen = threading.Event(), threading.Event(), []
+
+    with simba.testing.Cluster() as cluster:
+        client = cluster.client()
+
+        @client.schedule("job", every=0.05)
+        def job(tick):
+            started.set()
+            closing.wait(TIMEOUT)
+            tick.term.wait(0.2)
+            seen.append(tick.term.is_valid)
+
+        client.start()
+        assert started.wait(TIMEOUT)
+        closing.set()
+        client.close()
+
+    assert seen == [True]
+
+
+def test_the_end_of_a_cluster_interrupts_a_run_despite_its_grace_period():
+    terms = []
+
+    with simba.testing.Cluster() as cluster:
+        client = cluster.client(grace=600)
+
+        @client.schedule("job", every=0.05)
+        def job(tick):
+            terms.append(tick.term)
+            tick.term.wait()
+
+        client.start()
+        until(lambda: terms)
+
+    until(lambda: not terms[0].is_valid)

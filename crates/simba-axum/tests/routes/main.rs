@@ -44,9 +44,9 @@ async fn get(app: &Router, path: &str) -> Answer {
     Answer { status, policy, text: String::from_utf8(bytes.to_vec()).expect("a text") }
 }
 
-/// A node that runs on the test's runtime.
+/// A node that runs on the test's runtime. It has no grace period, because some runs never finish.
 fn node(cluster: &Cluster, label: &str) -> Result<Simba, simba::Error> {
-    cluster.node(label).ambient_runtime().build()
+    cluster.node(label).ambient_runtime().build().inspect(|simba| simba.set_grace(Duration::ZERO))
 }
 
 /// Moves the cluster's clock in steps until the condition holds. The nodes finish each step first, because a

@@ -33,8 +33,8 @@ use crate::{
 /// this delay.
 const PROGRAM_POLL: Duration = Duration::from_secs(5);
 
-/// A member whose program has vanished stops its other commands after so many failed starts in a row. A deploy
-/// may cause fewer.
+/// A member whose program has vanished stops its other commands after so many failed starts in a row.
+/// A deploy may cause fewer.
 const MAX_UNSTARTED: u32 = 3;
 
 pub(crate) fn join(settings: Settings, args: &JoinArgs) -> Result<ExitCode, Exit> {

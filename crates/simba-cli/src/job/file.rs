@@ -358,6 +358,11 @@ impl Reader<'_> {
         let parse = |key| duration::parse(table.text(key)?).ok();
         let Some((interval, at)) = parse("every").zip(parse("at")) else { return };
 
+        // These have an error of their own, which this advice would contradict.
+        if at >= interval || table.text("tz").is_some() {
+            return;
+        }
+
         let origin = table.values["at"].1;
         let problem = format!("an offset is in UTC, not in {zone}");
         match offset::as_cron(interval, at) {

@@ -47,9 +47,10 @@ pub(crate) async fn after_restart_wait(client: &Simba, limit: Option<Duration>) 
     let Some(limit) = limit else { return Ok(client.after_restart_wait().await?) };
 
     client.ready(limit).await.map_err(|error| match error {
-        simba::Error::NotReady { last: Some(failure), .. } => {
-            Exit::new(UNAVAILABLE, format!("timed out: {}", failure.message))
-        }
+        simba::Error::NotReady { last: Some(failure), .. } => Exit::new(
+            UNAVAILABLE,
+            format!("timed out; allow more than the lease duration to outlast this: {}", failure.message),
+        ),
         error => error.into(),
     })
 }

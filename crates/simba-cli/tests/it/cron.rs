@@ -83,7 +83,10 @@ fn a_daily_or_weekly_offset_under_another_time_zone_must_say_that_it_is_in_utc()
     }
 
     assert_eq!(check("Asia/Tokyo", "every = '15m'\nat = '5m'").err, "");
-    assert_eq!(check("UTC", "every = '1d'\nat = '3h'\ntz = 'Asia/Tokyo'").code, Some(64));
+    for keys in ["every = '1d'\nat = '3h'\ntz = 'Europe/Berlin'", "every = '1d'\nat = '25h'"] {
+        let refused = check("Asia/Tokyo", keys);
+        assert_eq!((refused.code, refused.err.lines().count()), (Some(64), 1), "{refused:?}");
+    }
 }
 
 #[test]

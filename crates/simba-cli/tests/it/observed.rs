@@ -22,7 +22,7 @@ fn single_tries_are_refused_by_a_live_owner_and_take_over_from_a_crashed_one(url
     };
     assert_eq!(run(&["doctor"]).code, Some(0));
     crate::store_id::a_copy_gets_an_id_of_its_own(run);
-    crate::raise::it_reaches_the_free_parts_and_names_the_others(&sandbox, spawn);
+    crate::raise::it_reaches_the_free_parts_and_names_the_others(&sandbox, false, spawn);
 
     let _live: Running = hold("live", LONG_LEASE);
     let busy: Ran = run(&["run", "live", "--", "true"]);

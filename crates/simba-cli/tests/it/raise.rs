@@ -12,6 +12,7 @@ const ABOVE: u64 = 7_000_000_000_000;
 // Guarantee: A raise of a group or a semaphore reaches each free partition and slot, and ends no term.
 pub(crate) fn it_reaches_the_free_parts_and_names_the_others(
     sandbox: &CliSandbox,
+    has_keys: bool,
     spawn: impl Fn(&[&str]) -> Running,
 ) {
     let run = |line: &str| -> Ran {
@@ -65,7 +66,8 @@ pub(crate) fn it_reaches_the_free_parts_and_names_the_others(
     // The store knows nothing of this name, as after a move.
     raise("lost");
     run("resize lost --partitions=2");
-    for name in ["lost.0", "lost.1", "lost --key=ada", "lost --slots=1"] {
+    for name in ["lost.0", "lost.1", "lost --slots=1"].into_iter().chain(has_keys.then_some("lost --key=ada"))
+    {
         assert!(token(name) > ABOVE, "{name}");
     }
     run("resize lost --partitions=3");
@@ -75,7 +77,7 @@ pub(crate) fn it_reaches_the_free_parts_and_names_the_others(
 #[test]
 fn a_raise_reaches_the_free_parts_and_names_the_others() {
     let sandbox = CliSandbox::new();
-    it_reaches_the_free_parts_and_names_the_others(&sandbox, |args| sandbox.spawn(args));
+    it_reaches_the_free_parts_and_names_the_others(&sandbox, true, |args| sandbox.spawn(args));
 }
 
 #[test]

@@ -222,7 +222,7 @@ impl Member {
         Some((why, absence))
     }
 
-    /// Leaves the group for a while if its partitions stall or keep failing here. Returns whether it has left.
+    /// Leaves the group for a while if its partitions stall or keep failing here. Returns whether it left.
     async fn make_way(&mut self) -> bool {
         let Some((why, absence)) = self.reason_to_leave() else { return false };
         let client = self.client.clone();

@@ -295,6 +295,19 @@ impl Link {
         reply
     }
 
+    /// Reads records. In a world where nobody raises tokens, the look for a raise takes no time and meets no
+    /// fault: a random draw would change every world with a semaphore, and the seeds of rare races with it.
+    async fn read(
+        &self,
+        kind: RecordKind,
+        act: impl FnOnce(&mut simba_memory::Store, u64) -> RecordPage + Send + 'static,
+    ) -> Reply<RecordPage> {
+        if kind.as_str() == "raised" && !self.setup.may_raise_tokens {
+            return Ok(act(&mut self.site.state().store, 0));
+        }
+        self.plain("read", act).await
+    }
+
     /// A call that needs nothing but the store and its time.
     async fn plain<T: fmt::Debug + Send + 'static>(
         &self,
@@ -444,7 +457,7 @@ impl Backend for Link {
 
     async fn read_records(&self, query: &RecordQuery, _: Duration) -> Reply<RecordPage> {
         let query = query.clone();
-        self.plain("read", move |store, _| store.records().read(&query)).await
+        self.read(query.kind, move |store, _| store.records().read(&query)).await
     }
 
     async fn claims_of(&self, names: &[LeaseName], _: Duration) -> Reply<Claims> {
@@ -457,7 +470,7 @@ impl Backend for Link {
 
     async fn records_of(&self, kind: RecordKind, names: &[LeaseName], _: Duration) -> Reply<RecordPage> {
         let names = names.to_vec();
-        self.plain("read", move |store, _| {
+        self.read(kind, move |store, _| {
             names.iter().filter_map(|name| store.records().get(kind, name).cloned()).collect()
         })
         .await

@@ -5,7 +5,7 @@ use simba_services::{Etcd, MariaDb, Postgres, Redis, ZooKeeper};
 use super::{Console, Server};
 
 fn a_raise_reaches_the_parts(console: &Console) {
-    crate::raise::it_reaches_the_free_parts_and_names_the_others(&console.sandbox, |args| {
+    crate::raise::it_reaches_the_free_parts_and_names_the_others(&console.sandbox, true, |args| {
         console.spawn(args)
     });
 }
