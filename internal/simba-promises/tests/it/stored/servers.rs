@@ -53,7 +53,9 @@ async fn many_names_are_acquired_by_the_functions_of_postgres() -> Done {
     server.create_database("simba");
     drop(server.sql("simba", &as_of_now(&data("8cd6a83", "postgres.sql"))));
     let script = simba::postgres::schema::sql();
-    assert_eq!(server.sql("simba", &script[script.find("-- Keyed locks.").ok_or("the later parts")?..]), "");
+    let start = |part: &str| script.find(part).ok_or("a part of the script");
+    let floors = &script[start("-- Token floors.")?..start("-- The fast paths of nodes")?];
+    assert_eq!(server.sql("simba", &format!("{floors}{}", &script[start("-- Keyed locks.")?..])), "");
     assert_eq!(server.sql("simba", "vacuum analyze"), "");
     // With this parameter it calls the old functions directly.
     let url = format!("{}?broadcast=off", server.url("simba"));
