@@ -216,7 +216,7 @@ def test_a_close_lets_a_run_finish_by_default():
     assert seen == [True]
 
 
-def test_the_end_of_a_cluster_interrupts_a_run_despite_its_grace_period():
+def test_the_end_of_a_cluster_interrupts_a_run_despite_its_grace_period(caplog):
     terms = []
 
     with simba.testing.Cluster() as cluster:
@@ -230,4 +230,5 @@ def test_the_end_of_a_cluster_interrupts_a_run_despite_its_grace_period():
         client.start()
         until(lambda: terms)
 
-    until(lambda: not terms[0].is_valid)
+    until(lambda: "error=interrupted" in caplog.text)
+    assert not terms[0].is_valid
