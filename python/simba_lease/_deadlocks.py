@@ -69,7 +69,7 @@ class LockWait:
             if grant.left_by == hold.flow() or grant.is_kept_for(hold):
                 is_lower = first_wanted <= max(map(_order, grant.leases))
                 yield (
-                    grant.patience * (_FOR_LOWER_LOCK if is_lower else _FOR_ANY_LOCK),
+                    grant.wait_unit * (_FOR_LOWER_LOCK if is_lower else _FOR_ANY_LOCK),
                     f"{_keeps(grant)}; take the keys together with lock_all, or set wait= to wait longer",
                 )
 
@@ -106,7 +106,7 @@ class RowWaits:
         self._began_at = time.monotonic()
 
     def _set_limit(self, connection: object) -> None:
-        milliseconds = min(math.ceil(self._kept.patience * _FOR_ROW * 1000), 2**31 - 1)
+        milliseconds = min(math.ceil(self._kept.wait_unit * _FOR_ROW * 1000), 2**31 - 1)
 
         self.is_setting_limit = True
         try:
@@ -118,7 +118,7 @@ class RowWaits:
     def raise_if_deadlock(self, error: Exception) -> None:
         """An earlier error is the program's own concern, as that of `nowait` or of a shorter limit."""
         waited = time.monotonic() - self._began_at
-        if waited >= self._kept.patience and _is_row_timeout(getattr(error, "orig", error.__cause__)):
+        if waited >= self._kept.wait_unit and _is_row_timeout(getattr(error, "orig", error.__cause__)):
             raise Deadlock(
                 f"gave up waiting for a row after {waited:.0f}s: {_keeps(self._kept)}; take the lock before "
                 "the rows in every transaction, or raise the database's lock timeout to wait longer"

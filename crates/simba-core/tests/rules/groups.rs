@@ -313,7 +313,7 @@ fn members_with_different_memories_agree_in_the_end() {
     }
 }
 
-/// Work that fails at once releases its partition before anybody sees an owner.
+/// Work that fails immediately releases its partition before anybody sees an owner.
 #[test]
 fn two_members_that_claim_one_failing_partition_leave_no_other_without_an_owner() {
     let both = [0, 1].into();

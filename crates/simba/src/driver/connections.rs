@@ -43,7 +43,7 @@ impl WaitingCommand {
     }
 }
 
-/// Disconnects after each call while the client holds no lease and the server is crowded.
+/// Disconnects after each call while the client holds no lease and the server is short of connections.
 pub(super) async fn spare(shared: Arc<Shared>, backend: Arc<dyn DynBackend>) {
     let mut awaited = shared.waiting_command.awaited.subscribe();
     let limit = shared.timing.renew();
@@ -58,7 +58,7 @@ pub(super) async fn spare(shared: Arc<Shared>, backend: Arc<dyn DynBackend>) {
         };
 
         // The lease may have been won meanwhile.
-        let must_leave = used.is_some_and(is_crowded) && is_waiting();
+        let must_leave = used.is_some_and(is_short_of_connections) && is_waiting();
         lock(&shared.engine).set_disconnected(must_leave);
         shared.waiting_command.is_disconnected.send_replace(must_leave);
 
@@ -66,7 +66,7 @@ pub(super) async fn spare(shared: Arc<Shared>, backend: Arc<dyn DynBackend>) {
     }
 }
 
-fn is_crowded(ConnectionUse { percent, ahead, .. }: ConnectionUse) -> bool {
+fn is_short_of_connections(ConnectionUse { percent, ahead, .. }: ConnectionUse) -> bool {
     let is_at_front = ahead.is_some_and(|ahead| ahead < FRONT);
     percent >= LAST_PERCENT || (percent > MOST_PERCENT && !is_at_front)
 }

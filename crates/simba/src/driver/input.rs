@@ -73,7 +73,7 @@ pub(crate) enum Input {
     /// The store on which a session has opened. It precedes that reply.
     StoreIdentity(Option<StoreId>),
     ConnectionLost,
-    /// From now on the client disconnects while it waits on a crowded server.
+    /// From now on the client disconnects while it waits on a server that is short of connections.
     SpareConnections,
     Hint(Hint),
     Watch(WatchEvent),

@@ -51,7 +51,7 @@ pub enum Interrupt {
     Drop,
     /// If you gave the term up, the work may finish its current step. Simba keeps the lease meanwhile, but
     /// only until the local deadline as it was at that moment, and then drops the work. If the term was lost,
-    /// Simba drops the work at once. Simba also waits for its [subtasks](crate::Term::spawn).
+    /// Simba drops the work immediately. A handover also waits for its [subtasks](crate::Term::spawn).
     Graceful,
     /// Simba never drops the work, not even after a long process pause. The work must call
     /// [`ensure_valid`](crate::Term::ensure_valid) before each step, and let its error propagate. Simba keeps

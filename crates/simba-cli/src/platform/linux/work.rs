@@ -8,7 +8,7 @@
 //!   daemon.
 //! * **`sleep`** does nothing. A shell that waits for it counts by itself.
 //!
-//! What `/proc` does not show counts as work.
+//! What `/proc` does not show is treated as work.
 
 use std::{
     collections::BTreeSet,

@@ -170,12 +170,12 @@ async fn close_when_idle<C: Connector>(
     slot: Id,
     mut disconnects: watch::Receiver<()>,
 ) {
-    let mut at_once = false;
+    let mut immediately = false;
     loop {
-        let close = |routing: &mut Routing<_>| routing.close_if_idle(slot, at_once, now());
+        let close = |routing: &mut Routing<_>| routing.close_if_idle(slot, immediately, now());
         let Some(next) = connections.upgrade().and_then(|all| all.change(close)) else { return };
 
-        at_once = tokio::select! {
+        immediately = tokio::select! {
             biased;
             Ok(()) = disconnects.changed() => true,
             () = sleep_until(next) => false,

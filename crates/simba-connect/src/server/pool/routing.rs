@@ -345,14 +345,14 @@ impl<T> Routing<T> {
         self.slots.retain(|slot| slot.calls > 0 || slot.heard_at >= since);
     }
 
-    /// Closes a connection that has been idle for its time, or `at_once` for any time. Otherwise returns when
-    /// to ask again.
-    pub(super) fn close_if_idle(&mut self, slot: Id, at_once: bool, now: Instant) -> Option<Instant> {
+    /// Closes a connection that has been idle for its time, or any idle one `immediately`. Otherwise returns
+    /// when to ask again.
+    pub(super) fn close_if_idle(&mut self, slot: Id, immediately: bool, now: Instant) -> Option<Instant> {
         let index = self.index_of(slot)?;
         let slot = &self.slots[index];
         let closes_at = match self.first_closes_at {
             _ if slot.calls > 0 => now + Stays::Briefly.least(),
-            _ if at_once => now,
+            _ if immediately => now,
             Some(closes_at) if index == 0 => closes_at,
             _ => slot.awaited_since + Stays::Briefly.least(),
         };
