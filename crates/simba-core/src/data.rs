@@ -24,6 +24,19 @@ pub(crate) mod millis {
     }
 }
 
+/// A duration as whole milliseconds.
+pub(crate) mod required_millis {
+    use super::{Deserialize, Deserializer, Duration, Serializer};
+
+    pub(crate) fn serialize<S: Serializer>(duration: &Duration, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_u64(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
+        u64::deserialize(from).map(Duration::from_millis)
+    }
+}
+
 /// The serialized form of a `Timing`. A missing field gets a default that fits the given ones.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -49,6 +49,9 @@ mod engine;
 mod failure_streak;
 mod flow;
 pub mod group;
+#[cfg(feature = "serde")]
+#[doc(hidden)]
+pub mod job;
 mod mark;
 mod notice;
 mod output;

@@ -176,6 +176,15 @@ fn planned(at: Timestamp) -> Option<PlannedInstant> {
     PlannedInstant::from_i64(at.as_millisecond())
 }
 
+/// Two are equal if the store keeps the same text for them.
+impl PartialEq for Cron {
+    fn eq(&self, other: &Self) -> bool {
+        self.pattern.as_str() == other.pattern.as_str() && self.zone_name == other.zone_name
+    }
+}
+
+impl Eq for Cron {}
+
 impl fmt::Display for Cron {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} in {}", self.pattern.as_str(), self.zone_name)

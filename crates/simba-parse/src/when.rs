@@ -1,7 +1,7 @@
 //! When a schedule runs: at a fixed rate, by a cron pattern, or with a fixed delay.
 
 use simba_backend::{Exactly, PlannedInstant};
-use simba_core::schedule::Calendar;
+use simba_core::schedule::{Calendar, Expression};
 #[cfg(feature = "cron")]
 use std::sync::Arc;
 use std::{fmt, str::FromStr, time::Duration};
@@ -26,10 +26,10 @@ const MAX_INTERVAL: Duration = Duration::from_secs(366 * 24 * 3_600);
 /// assert!(error.to_string().contains("at least 1ms"));
 /// # Ok::<(), simba_parse::ScheduleError>(())
 /// ```
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct When(Rule);
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Rule {
     /// The period and the offset, in milliseconds.
     Grid {
@@ -224,6 +224,12 @@ fn parse_displayed_duration(text: &str) -> Option<Duration> {
     let (seconds, part) = text.strip_suffix('s')?.split_once('.').unwrap_or((text.strip_suffix('s')?, ""));
     let part = format!("{part:0<3}").parse().ok()?;
     Duration::from_secs(seconds.parse().ok()?).checked_add(Duration::from_millis(part))
+}
+
+impl Expression for When {
+    fn delay(&self) -> Option<Duration> {
+        Self::delay(self)
+    }
 }
 
 /// The planned instants. A schedule with a fixed delay has none.

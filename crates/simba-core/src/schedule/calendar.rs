@@ -1,6 +1,6 @@
 //! The source of scheduled times. The engine knows neither cron expressions nor time zones.
 
-use core::iter::successors;
+use core::{fmt, iter::successors, time::Duration};
 
 use simba_backend::PlannedInstant;
 
@@ -11,6 +11,12 @@ pub trait Calendar {
 
     /// The last scheduled time at or before this one, if there is one.
     fn last_until(&self, instant: PlannedInstant) -> Option<PlannedInstant>;
+}
+
+/// When a job runs: by a calendar, or with a fixed delay. Its text is what the store keeps.
+pub trait Expression: Calendar + Clone + PartialEq + fmt::Display {
+    /// The time from the end of a run to the next. An expression that has one has no scheduled times.
+    fn delay(&self) -> Option<Duration>;
 }
 
 /// Scheduled times that follow each other.
@@ -65,6 +71,18 @@ pub fn has_time(calendar: &impl Calendar, time: PlannedInstant) -> bool {
     calendar.last_until(time) == Some(time)
 }
 
+/// Whether the times after this one are a day apart or more, on average.
+pub fn is_at_most_daily(calendar: &impl Calendar, from: PlannedInstant) -> bool {
+    /// Over how many runs the frequency is averaged.
+    const SAMPLE: usize = 28;
+    // Daylight saving time can shorten one of the days.
+    let shortest = Duration::from_hours(24 * SAMPLE as u64 - 2);
+
+    let mut times = times_from(calendar, from).skip(1);
+    let ends = times.next().zip(times.nth(SAMPLE - 1));
+    ends.is_none_or(|(first, last)| last.saturating_since(first) >= shortest)
+}
+
 pub(super) fn previous(calendar: &impl Calendar, time: PlannedInstant) -> Option<PlannedInstant> {
     calendar.last_until(just_before(time)?)
 }
@@ -89,11 +107,7 @@ pub(super) fn halfway(one: PlannedInstant, other: PlannedInstant) -> PlannedInst
 
 /// What a time of one calendar has become when a job moved to another. A job whose frequency has changed has
 /// no such pairs.
-pub(super) fn counterpart(
-    time: PlannedInstant,
-    from: &impl Calendar,
-    to: &impl Calendar,
-) -> Option<PlannedInstant> {
+pub fn counterpart(time: PlannedInstant, from: &impl Calendar, to: &impl Calendar) -> Option<PlannedInstant> {
     let other = only_time_near(time, from, to)?;
     (only_time_near(other, to, from) == Some(time)).then_some(other)
 }

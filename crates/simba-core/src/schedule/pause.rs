@@ -20,6 +20,8 @@ use alloc::{format, string::String};
 
 use simba_backend::{PlannedInstant, RecordVersion};
 
+use super::text::head;
+
 /// The current or last pause of a schedule. Its times are by the operator's clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -58,6 +60,24 @@ impl Pause {
     #[must_use]
     pub fn outlasts(&self, other: &Self) -> bool {
         other.until.is_some_and(|end| self.is_active(end))
+    }
+
+    /// One pause for this one and a `new` one. It has both reasons, so that the end of one incident does not
+    /// lift it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn merged_with(&self, new: &Self) -> Self {
+        let mut pause = if self.outlasts(new) { self.clone() } else { new.clone() };
+        pause.since = self.since;
+
+        if self.has_reason(new.reason_in_words()) {
+            pause.reason.clone_from(&self.reason);
+        } else if self.reason.is_some() || self.outlasts(new) {
+            // The record has limited room, however often a script pauses the job.
+            let earlier = head(self.reason_in_words());
+            pause.reason = Some(format!("{earlier}; {}", new.reason_in_words()));
+        }
+        pause
     }
 
     /// Its reason for a message.

@@ -13,10 +13,10 @@
 //! # Limits
 //! The history's archive drops the flag.
 
-use std::{iter::successors, time::Duration};
+use std::time::Duration;
 
 use simba_backend::PlannedInstant;
-use simba_core::schedule::{Calendar, Run, RunOutcome};
+use simba_core::schedule::{Run, RunOutcome, is_at_most_daily};
 use simba_parse::{ScheduleOptions, When};
 
 use super::{
@@ -26,9 +26,6 @@ use super::{
 use crate::schedule::job_status::{Facts, between};
 
 const HOUR: Duration = Duration::from_secs(3_600);
-
-/// Over how many runs the frequency of a job is averaged.
-const SAMPLE: u32 = 28;
 
 /// Whether a leader that `began` then flags this entry.
 pub(in crate::schedule) fn are_lost_days(
@@ -44,15 +41,6 @@ pub(in crate::schedule) fn are_lost_days(
     let allowed = options.overdue_after.unwrap_or_default().max(HOUR);
     let was_unattended = between(entry.scheduled, began) > allowed;
     (was_unattended || entry.uncertain) && is_at_most_daily(when, entry.scheduled)
-}
-
-fn is_at_most_daily(when: &When, from: PlannedInstant) -> bool {
-    // Daylight saving time can shorten one of the days.
-    let shortest = HOUR * (24 * SAMPLE - 2);
-
-    let mut times = successors(when.next_after(from), |time| when.next_after(*time));
-    let ends = times.next().zip(times.nth(SAMPLE as usize - 1));
-    ends.is_none_or(|(first, last)| between(first, last) >= shortest)
 }
 
 /// A flagged entry that no alert has covered.

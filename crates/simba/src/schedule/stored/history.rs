@@ -1,13 +1,12 @@
 //! The history and the pause of a schedule as records: JSON in which readers ignore unknown fields.
 
 use simba_backend::{PlannedInstant, Record, RecordKind};
+pub(crate) use simba_core::schedule::head;
 use simba_core::schedule::{History, Pause, Run};
 use simba_parse::When;
 
 pub(crate) const HISTORY: RecordKind = RecordKind::new("history");
 
-/// The longest error text or reason, in bytes.
-const MAX_TEXT: usize = 500;
 /// The longest end of a command's standard error, in bytes.
 const MAX_OUTPUT: usize = 2_000;
 
@@ -53,14 +52,6 @@ pub(crate) fn pause(record: Option<&Record>) -> Option<Pause> {
 
 pub(crate) fn pause_text(pause: &Pause) -> String {
     serde_json::to_string(pause).unwrap_or_default()
-}
-
-/// The beginning of a user's text.
-pub(crate) fn head(text: &str) -> String {
-    match text.char_indices().find(|(at, _)| *at >= MAX_TEXT) {
-        Some((at, _)) => format!("{}...", &text[..at]),
-        None => text.to_owned(),
-    }
 }
 
 /// The last lines of an output, or the end of its last line.

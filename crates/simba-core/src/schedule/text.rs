@@ -1,0 +1,26 @@
+//! Keeps users' texts short enough for a record.
+
+use alloc::{format, string::String};
+
+/// The longest error text, note or reason, in bytes.
+const MAX_TEXT: usize = 500;
+
+/// The beginning of an error text, a note or a reason.
+#[must_use]
+pub fn head(text: &str) -> String {
+    clipped(text, MAX_TEXT)
+}
+
+/// The beginning of a text that takes at most so many bytes in JSON. If it was cut, `...` follows.
+pub(crate) fn clipped(text: &str, limit: usize) -> String {
+    let mut size = 0;
+    let end = text.trim_suffix("...").char_indices().find(|(_, letter)| {
+        size += match letter {
+            '"' | '\\' | '\n' | '\r' | '\t' => 2,
+            '\0'..' ' => 6,
+            _ => letter.len_utf8(),
+        };
+        size > limit
+    });
+    end.map_or_else(|| text.into(), |(at, _)| format!("{}...", &text[..at]))
+}
