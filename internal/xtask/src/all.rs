@@ -20,7 +20,7 @@ pub(crate) enum Work {
 /// A name, a description, and the work. Divide a part before it takes an hour on two cores.
 type Part = (&'static str, &'static str, Work);
 
-/// How the names of the two sweeps of jobs begin.
+/// How the names of the sweeps of jobs begin.
 const JOB_SWEEPS: &str = "thorough_fresh_worlds";
 
 #[rustfmt::skip]
@@ -38,7 +38,7 @@ const PARTS: &[Part] = &[
     ("promises", "the last release's interfaces, rolling upgrades, and all stored data", Tests(Group::Promises)),
     ("mixed", "nodes of the last release beside new ones, on every store", Tests(Group::Mixed)),
     ("interface", "the visible Rust API against the last release and UPGRADING.md", Steps(compare_interface)),
-    ("job-worlds", "3,000 fresh simulated worlds with jobs", Sweeps(&[JOB_SWEEPS])),
+    ("job-worlds", "3,000 fresh simulated worlds with jobs, and 30,000 with one record", Sweeps(&[JOB_SWEEPS])),
     ("client-worlds", "the client's other large simulations", Sweeps(&[THOROUGH, "--skip", JOB_SWEEPS])),
     ("engine-worlds", "as the command `sim`", Steps(|report, _| simulations::engine(report, &[]))),
     ("loom", "as the command `loom`", Steps(|report, _| simulations::loom(report))),

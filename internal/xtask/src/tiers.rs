@@ -104,7 +104,7 @@ const CHECK_BUILD: &str = "--workspace --no-default-features
     --exclude=simba-python --exclude=simba-docs --exclude=simba-promises --exclude=simba-bench --exclude=simba-chaos
     --exclude=simba-tck --exclude=simba-proxy --exclude=simba-services
     --lib --test=rules --test=worlds --test=exhaustive --test=simulation --test=client --test=log --test=routes --test=tls
-    --test=history --test=it --test=tck --test=tck_postgres";
+    --test=record --test=history --test=it --test=tck --test=tck_postgres";
 
 /// The arguments that build the portable variants. xtask's features let most dependencies stay as they are.
 const PORTABLE_BUILD: &str = "--package=simba-cli --package=simba-sql --package=xtask --no-default-features
@@ -237,7 +237,7 @@ impl Tier {
         let path = program.path_of(test);
         match self {
             // They run in parts of their own, in an optimized build.
-            Self::Thorough(_) if program.name() == "simba-sim:client" && test.contains(THOROUGH) => false,
+            Self::Thorough(_) if program.package == "simba-sim" && test.contains(THOROUGH) => false,
             Self::Thorough(group) => Group::of(program, test) == group,
             _ if test.contains(THOROUGH) => false,
             Self::Ci => true,

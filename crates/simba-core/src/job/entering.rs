@@ -68,7 +68,7 @@ impl<E: Expression> Job<E> {
         }
     }
 
-    fn advance(&mut self, now: PlannedInstant) -> Spans<E> {
+    pub(super) fn advance(&mut self, now: PlannedInstant) -> Spans<E> {
         self.advance_to(now, now)
     }
 

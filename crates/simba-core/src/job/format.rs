@@ -19,7 +19,8 @@ const FORMAT: u32 = 1;
 
 const MAX_OPEN: usize = 8;
 const MAX_OWED: usize = 120;
-pub(super) const MAX_MARKS: usize = 8;
+/// The most ranges that were settled before they were entered.
+pub const MAX_MARKS: usize = 8;
 pub(super) const MAX_REQUESTS: usize = 12;
 pub(super) const MAX_SWITCHES: usize = 32;
 pub(super) const MAX_ALERTS: usize = 4;

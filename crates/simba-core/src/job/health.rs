@@ -158,10 +158,15 @@ impl<E: Expression> Job<E> {
     pub fn lateness(&self, now: PlannedInstant, ended: Option<FencingToken>) -> Option<Lateness> {
         let runs =
             || [&self.run, &self.restart].into_iter().flatten().filter(|run| run.kind == Kind::Scheduled);
-        let skipped_until = self.cursor.max(self.skip_until).max(self.paused_until());
-        let unentered = self.unmarked(Spans::from_iter(Span::between(&self.plan.when, skipped_until, now)));
+        let skipped_until = self.skip_until.max(self.paused_until());
+        let unentered = Span::between(&self.plan.when, self.cursor.max(skipped_until), now);
+        let unentered = self.unmarked(Spans::from_iter(unentered));
 
-        let times = [self.open.first(), unentered.first(), self.next_at, self.health.held_since];
+        // A delay that has ended in a pause begins again.
+        let delayed = self.next_at.zip(self.plan.when.delay());
+        let delayed = delayed.map(|(end, delay)| if end <= skipped_until { skipped_until.plus(delay) } else { end });
+
+        let times = [self.open.first(), unentered.first(), delayed, self.health.held_since];
         let started = runs().filter(|run| !run.is_moot).map(|run| run.scheduled);
         let due = times.into_iter().flatten().chain(started).min();
 

@@ -49,6 +49,7 @@
 //! | `switches.rs` | which times are skipped because the job was disabled |
 //! | `health.rs`, `outbox.rs` | when an alert is written, and which route still needs it |
 //! | `format.rs` | how the record is stored, and what gives way when it is full |
+//! | `view.rs` | nothing: it projects the record onto the public types |
 //!
 //! # Limits
 //! The lease, the lock, `max_running`, the spread and the time limit are outside the record. They only decide
@@ -70,6 +71,7 @@ mod run;
 mod spans;
 mod switches;
 mod time;
+mod view;
 
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
@@ -79,7 +81,7 @@ use simba_backend::{FencingToken, NodeLabel, PlannedInstant};
 
 pub use self::{
     event::{Event, Refusal, Reply},
-    format::{Stored, Unreadable},
+    format::{MAX_MARKS, Stored, Unreadable},
     health::{Health, Lateness, Problem},
     log::{Entry, Log},
     outbox::{Alert, AlertKind, Batch, Outbox, Route, SenderId},

@@ -229,6 +229,19 @@ impl<C: Calendar> Account<C> {
         self.succeeded.contains(&time)
     }
 
+    /// All such times that are known.
+    #[doc(hidden)]
+    pub fn successes(&self) -> impl Iterator<Item = PlannedInstant> {
+        self.succeeded.iter().copied()
+    }
+
+    /// Any time up to this one may have been repaired.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn forgotten(&self) -> Option<PlannedInstant> {
+        self.forgotten
+    }
+
     /// Up to which time the missed ones since the last claim are not caught up.
     #[must_use]
     pub const fn given_up(&self) -> Option<PlannedInstant> {
@@ -271,7 +284,9 @@ impl<C: Calendar> Account<C> {
     }
 
     /// Every time up to this one is settled. `None` before the schedule has begun.
-    pub(super) fn settled_until(&self) -> Option<PlannedInstant> {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn settled_until(&self) -> Option<PlannedInstant> {
         let limits = [self.pause.skips_until, self.installed, self.given_up];
         Some(limits.into_iter().flatten().chain(self.forgotten).fold(self.claimed?, Ord::max))
     }

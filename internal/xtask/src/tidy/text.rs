@@ -29,7 +29,7 @@ const BANNED: &[(&str, &[&str], &str)] = &[
 ];
 
 /// The only directory with ignored tests: the sweeps, which would keep a plain `cargo test` busy for hours.
-const SWEEPS: &str = "internal/simba-sim/tests/client/";
+const SWEEPS: &str = "internal/simba-sim/tests/";
 
 /// The only files that read a clock of the operating system.
 const CLOCKS: &[&str] = &[

@@ -8,6 +8,8 @@
 //! After a clock that was ahead, the last success lies in the future. The leader then records since when runs
 //! have passed by, and the job is overdue from that time.
 
+mod projection;
+
 use std::{fmt, iter::successors, time::Duration};
 
 use simba_backend::{Claim, PlannedInstant};
@@ -167,7 +169,7 @@ impl Facts<'_> {
             _ if failures > 0 => State::Failing,
             Some(_) if is_hung => State::Overdue,
             None if overdue > overdue_after => State::Overdue,
-            _ if self.overruns() => State::Overrunning,
+            _ if self.overruns() == OVERRUNS => State::Overrunning,
             Some(_) => State::Running,
             None if self.history.waiting().is_some() => State::Waiting,
             None if !overdue.is_zero() && self.is_queue_moving(now) => State::Waiting,
@@ -253,7 +255,8 @@ impl Facts<'_> {
         }
     }
 
-    fn overruns(self) -> bool {
+    /// How many of the last runs in a row took longer than the time to the next, up to three.
+    pub(crate) fn overruns(self) -> usize {
         let runs = self.history.runs.iter().filter(|run| run.is_scheduled_success());
         let is_long = |run: &&Run| {
             let next = self.when.and_then(|when| when.next_after(run.scheduled));
@@ -261,7 +264,7 @@ impl Facts<'_> {
             run.started >= self.since()
                 && next.is_some_and(|next| run.duration > Some(between(run.scheduled, next)))
         };
-        runs.take(OVERRUNS).take_while(is_long).count() == OVERRUNS
+        runs.take(OVERRUNS).take_while(is_long).count()
     }
 
     /// The time from which the schedule is overdue, unless a run succeeds.
@@ -340,7 +343,7 @@ impl Facts<'_> {
     }
 
     /// A run that catches up on yesterday does not serve a later time that was due before it started.
-    fn served_until(self, when: &When, account: &Account<When>) -> Option<PlannedInstant> {
+    pub(crate) fn served_until(self, when: &When, account: &Account<When>) -> Option<PlannedInstant> {
         let served = self.history.served_until()?;
         let is_its_run = |run: &&Run| run.is_scheduled_success() && end(run) == served;
         let was_behind = |run: &Run| when.next_after(run.scheduled).is_some_and(|next| next < start(run));

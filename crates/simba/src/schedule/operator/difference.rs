@@ -6,7 +6,7 @@ use simba_backend::Exactly;
 use simba_core::schedule::RecordedPlan;
 use simba_parse::{ScheduleOptions, When};
 
-use crate::schedule::plan::{missed_text, restarts};
+use crate::schedule::plan::restarts;
 
 /// A setting that a definition would change, as a [`Preview`](crate::schedule::Preview) lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,7 +45,7 @@ impl Difference {
 
         // A plan stored before version 0.1.5 has none of these.
         if let Some((missed, did_restart)) = plan.missed.clone().zip(plan.restarts) {
-            compare("missed", Some(missed), Some(missed_text(options.missed)));
+            compare("missed", Some(missed), Some(options.missed.as_text()));
             compare(
                 "at_least_once",
                 Some(did_restart.to_string()),

@@ -17,7 +17,7 @@ use crate::{
         alerts::are_lost_days,
         job_status::later,
         last_claim::last_claim,
-        plan::{missed_text, restarts},
+        plan::restarts,
         queue::QueueStage,
         takeover::{PauseRead, Predecessor, Start, Takeover},
         throttle::{self, Turn},
@@ -285,7 +285,7 @@ impl TermRunner<'_> {
         plan.timeout = self.options.timeout.or(self.plan.extras.recorded_timeout);
         plan.max_restarts = self.options.max_restarts;
         plan.restarts = Some(restarts(self.options, &self.plan.when));
-        plan.missed = Some(missed_text(self.options.missed));
+        plan.missed = Some(self.options.missed.as_text());
         plan.overdue_after = self.options.overdue_after;
         plan.latest_only = self.options.latest_only;
         plan.elected = Some(self.began_at);

@@ -3,6 +3,7 @@
 mod advice;
 mod catch_up;
 mod checker;
+mod conversion;
 mod definition;
 mod evidence;
 mod examples;

@@ -22,7 +22,7 @@ pub(super) mod script;
 
 use std::sync::Arc;
 
-use simba::{PlannedInstant, Simba, Timing, schedule::Calendar};
+use simba::{PlannedInstant, Simba, Timing, schedule::{Calendar, ScheduleRecord}};
 use tokio::{
     task::{JoinSet, LocalSet, spawn_local},
     time::{sleep, timeout},
@@ -105,9 +105,17 @@ struct World {
     /// How long mailers have been broken.
     mailer_time: u64,
     tasks: JoinSet<()>,
+    onlooker: Onlooker,
 }
 
+/// Gets each view of a job. It must neither call the store nor draw a number, so that a seed keeps its course.
+pub(super) type Onlooker = fn(&Scene, &ScheduleRecord);
+
 pub(super) fn simulate(seed: u64, traces: bool) -> Report {
+    simulate_with(seed, traces, |_, _| {})
+}
+
+pub(super) fn simulate_with(seed: u64, traces: bool, onlooker: Onlooker) -> Report {
     let mut rng = Rng::new(seed);
     let setup = Setup {
         wakes: rng.pick(&[Wakes::Polling, Wakes::Broadcast, Wakes::Queues]),
@@ -120,7 +128,7 @@ pub(super) fn simulate(seed: u64, traces: bool) -> Report {
 
     SimulatedSite::run(setup, Rng::new(rng.next()), traces, async |site| {
         let world = LocalSet::new();
-        if timeout(ms(7_200_000), world.run_until(World::new(site, rng, seed).run(seed))).await.is_err() {
+        if timeout(ms(7_200_000), world.run_until(World::new(site, rng, seed, onlooker).run(seed))).await.is_err() {
             site.state().violate("progress: a command or a stop waits for ever".into());
         }
     })
@@ -137,7 +145,7 @@ fn has_lost_repair_end(job: &JobEvidence) -> bool {
 }
 
 impl World {
-    fn new(site: &SimulatedSite, mut rng: Rng, seed: u64) -> Self {
+    fn new(site: &SimulatedSite, mut rng: Rng, seed: u64, onlooker: Onlooker) -> Self {
         let lease = rng.pick(&[15_000, 15_000, 50_000, 120_000]);
         let timing = Timing::builder().lease(ms(lease)).renew(ms(RENEW)).build().unwrap();
 
@@ -167,7 +175,7 @@ impl World {
 
         let scene = Scene::new(site, timing, evidence);
         let tasks = JoinSet::new();
-        Self { scene, rng, lease, slots, operator, jobs, hosts, faults_until: 0, mailer_time, tasks }
+        Self { scene, rng, lease, slots, operator, jobs, hosts, faults_until: 0, mailer_time, tasks, onlooker }
     }
 
     async fn run(mut self, seed: u64) {
@@ -179,7 +187,7 @@ impl World {
             self.scene.note("job", format_args!("{}, lease {}, {:?}", job.name, self.lease, job.interrupt));
         }
         self.pass(3_000).await;
-        let observer = spawn_local(observe(self.scene.clone(), self.operator.clone()));
+        let observer = spawn_local(observe(self.scene.clone(), self.operator.clone(), self.onlooker));
 
         // A world with few kinds of events combines them more often.
         let mut events = self.some_of(OPERATIONS, &[2, 3, 5, OPERATIONS.len()]);
@@ -427,13 +435,14 @@ fn draw_hosts(rng: &mut Rng, site: &SimulatedSite, jobs: &[Definition]) -> Vec<H
 }
 
 /// Looks at all jobs regularly, as a dashboard does.
-async fn observe(scene: Scene, operator: Simba) {
+async fn observe(scene: Scene, operator: Simba, onlooker: Onlooker) {
     loop {
         let asked_at = scene.now();
 
         // A job has begun once a leader has recorded its plan.
         let jobs = operator.inspect().schedules("").await.unwrap();
         for job in jobs.into_iter().filter(|job| job.history.plan.is_some()) {
+            onlooker(&scene, &job);
             let view = View::of(&job, asked_at, scene.now());
             scene.note(
                 "view",

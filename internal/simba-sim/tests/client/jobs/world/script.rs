@@ -73,7 +73,7 @@ impl World {
     pub(super) async fn follow_script(mut self, script: Script) {
         self.prepare(script);
         self.pass(3_000).await;
-        let observer = spawn_local(observe(self.scene.clone(), self.operator.clone()));
+        let observer = spawn_local(observe(self.scene.clone(), self.operator.clone(), self.onlooker));
 
         for &(second, event) in script.events {
             self.pass((WALL + second * 1_000).saturating_sub(self.scene.now())).await;

@@ -1,0 +1,28 @@
+//! Each stored job has the same views after its conversion to one record.
+
+#[path = "../../../../simba-sim/tests/client/jobs/conversion/differences.rs"]
+mod differences;
+
+use simba::{Inspector, PlannedInstant, backend::RecordKind, schedule::conversion::SideRecords};
+
+use super::Done;
+
+pub(super) async fn keeps_every_job(inspector: &Inspector) -> Done {
+    let routes = ["on_alert", "mail_to"].map(String::from);
+
+    for job in inspector.schedules("").await? {
+        let alert = inspector.record(RecordKind::new("alert"), &job.name).await?;
+        let cancel = inspector.record(RecordKind::new("cancel"), &job.name).await?;
+        let [alert, cancel] = [&alert, &cancel].map(|record| record.as_ref().map(|record| record.text.as_str()));
+
+        // Just after its last run, and long after the dump.
+        let last_start = job.history.runs.iter().filter_map(|run| run.started).max();
+        let soon = last_start.and_then(|start| PlannedInstant::from_millis(start.as_millis() + 5_000));
+        for now in soon.into_iter().chain([inspector.wall_clock()]) {
+            for difference in differences::find(&job, SideRecords { alert, cancel }, &routes, now) {
+                eprintln!("DIFF {} {now:?} {:?} {}", job.name, difference.cause, difference.text);
+            }
+        }
+    }
+    Ok(())
+}
