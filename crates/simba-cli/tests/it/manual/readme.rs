@@ -14,6 +14,7 @@ fn block(part: &str) -> Block {
 fn start(sandbox: &CliSandbox, command: &str) -> Running {
     let mut sh = shell(sandbox, "sh");
     let export = block("export SIMBA_URL=sqlite:").script();
+    let export = export.lines().next().expect("the URL");
     sh.args(["-c", &format!("{export}\nexec 2>&1; exec {command}")]).env("SIMBA_NODE", "web-1");
     Running::of(sh.env("SIMBA_SESSION__LEASE_DURATION", "10m").env("SIMBA_SESSION__RENEW_INTERVAL", "5s"))
 }
@@ -22,6 +23,18 @@ fn start(sandbox: &CliSandbox, command: &str) -> Running {
 fn shown(block: &Block) -> Vec<String> {
     let (_, output) = block.text.split_once('\n').expect("a command and its output");
     comparable_lines(&output.replace("on web-1", "on ...")).iter().map(|line| pattern(line)).collect()
+}
+
+#[test]
+fn the_first_block_runs_when_it_is_pasted() {
+    let sandbox = CliSandbox::new();
+    let script = blocks_of("README.md")[0].script().replace("simba every", "exec simba every");
+    let mut sh = shell(&sandbox, "sh");
+    let pasted = Running::of(sh.args(["-ec", &format!("exec 2>&1\n{script}")]).env_remove("SIMBA_URL"));
+
+    until("the first run", || pasted.out().contains("succeeded").then_some(()));
+    let printed = pasted.end().out;
+    assert_eq!(printed.lines().next(), Some("1"), "the token is missing from {printed}");
 }
 
 #[test]
