@@ -101,10 +101,10 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     /// lease that it is refused, except those in `once`, for which it does not wait.
     ///
     /// The store may read the [last claim](Self::claims_of) of each of `claims` in the same round trip,
-    /// because semaphores keep their counts there. Report a claim only if the store has certainly read it
-    /// **after** all grants in the reply, except those of keyed locks, were visible to other sessions. The
-    /// order in which two requests were sent does not prove that. The client reads a missing claim with
-    /// another call.
+    /// because semaphores keep their counts there. Report a claim, or that there is none, only if the store
+    /// has certainly read it **after** all grants in the reply, except those of keyed locks, were visible to
+    /// other sessions. The order in which two requests were sent does not prove that. The client reads a
+    /// missing claim with another call.
     ///
     /// # Errors
     /// A [`Failure`] of the whole call. A lease that another session owns is a reply, not a failure. A read

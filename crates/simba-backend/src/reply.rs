@@ -99,13 +99,28 @@ pub struct AcquireReport {
     pub acquired: Acquired,
     /// The last claims, by the names of their schedules. Any of them may be missing.
     pub claims: Vec<(LeaseName, Claim)>,
+    /// The names for which that read has found no claim. Any of them may be missing.
+    pub unclaimed: Vec<LeaseName>,
 }
 
 impl AcquireReport {
     /// Creates a report.
     #[must_use]
     pub const fn new(acquired: Acquired, claims: Vec<(LeaseName, Claim)>) -> Self {
-        Self { acquired, claims }
+        Self { acquired, claims, unclaimed: Vec::new() }
+    }
+
+    /// Creates a report from the names that the store has read, each with its claim if it has one.
+    #[must_use]
+    pub fn with_read(acquired: Acquired, read: impl IntoIterator<Item = (LeaseName, Option<Claim>)>) -> Self {
+        let mut report = Self::from(acquired);
+        for (name, claim) in read {
+            match claim {
+                Some(claim) => report.claims.push((name, claim)),
+                None => report.unclaimed.push(name),
+            }
+        }
+        report
     }
 }
 

@@ -13,6 +13,7 @@ mod redis_claims;
 mod redis_restart;
 mod redis_silence;
 mod restores;
+mod round_trips;
 mod tools;
 mod upgrades;
 mod waiters;

@@ -4,7 +4,14 @@ use simba_backend::{LeaseName, LeaseRecord};
 use simba_core::semaphore::{self, record_name};
 use std::collections::BTreeMap;
 
-use crate::{client::Inspector, driver::StoredNumber, error::Error, metadata::count};
+use crate::{
+    client::{Inspector, Simba},
+    driver::{SlotCheck, StoredNumber},
+    election::Term,
+    error::Error,
+    metadata::count,
+    runtime::wait::lock,
+};
 
 /// A semaphore in the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +45,23 @@ pub(super) fn holders(name: &str, leases: &[LeaseRecord]) -> BTreeMap<u32, Lease
     let held = leases.iter().filter(|lease| lease.held.is_some());
     held.filter_map(|lease| Some((slot_of(&lease.name).filter(|(of, _)| *of == name)?.1, lease.clone())))
         .collect()
+}
+
+impl Simba {
+    /// Lets the next acquire of a plain lease also look for a semaphore with the same name.
+    #[doc(hidden)]
+    pub fn check_slots_with_acquire(&self, lease: &LeaseName) {
+        if !lease.is_keyed() && slot_of(lease).is_none() {
+            *lock(&self.shared().semaphores.check) = SlotCheck::Wanted(lease.clone());
+        }
+    }
+
+    /// Whether that acquire has won this term, and has found no such semaphore afterwards.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn found_no_slots(&self, term: &Term) -> bool {
+        *lock(&self.shared().semaphores.check) == SlotCheck::Passed(term.name().clone(), term.token())
+    }
 }
 
 impl Inspector {

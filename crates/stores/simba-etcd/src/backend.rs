@@ -282,7 +282,9 @@ impl Backend for EtcdBackend {
         let deadline = Deadline::after(limit);
         // Closing a session that has already expired is not an error.
         self.repeatable(limit, |client| session::end(context, client, lease)).await?;
-        self.sweep_keys(deadline.left()).await;
+        if context.uses_keyed_locks() {
+            self.sweep_keys(deadline.left()).await;
+        }
         Ok(())
     }
 

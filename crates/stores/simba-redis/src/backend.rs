@@ -93,6 +93,7 @@ impl RedisBackend {
             link: Arc::clone(&link),
             nodes: Arc::clone(&nodes),
             announced: tokio::sync::watch::Sender::default(),
+            first_call: tokio::sync::Mutex::default(),
         });
         let pool = Pool::new(&connector, Stays::Long);
         let prefix = config.prefix();
@@ -286,11 +287,9 @@ impl Backend for RedisBackend {
 
         let (answer, found): (Value, Vec<Option<Vec<String>>>) =
             self.run(&self.0.scripts.acquire_and_read, (args, texts(claims).join(" ")), limit).await?;
-        let found = claims
-            .iter()
-            .zip(found)
-            .filter_map(|(name, claim)| Some((name.clone(), replies::claim(&claim?).ok()?)));
-        Ok(AcquireReport::new(self.acquired(answer)?, found.collect()))
+        let parse = |claim: Vec<String>| claim.first().map(|_| replies::claim(&claim)).transpose().ok();
+        let read = claims.iter().zip(found).filter_map(|(name, claim)| Some((name.clone(), parse(claim?)?)));
+        Ok(AcquireReport::with_read(self.acquired(answer)?, read))
     }
 
     async fn leave_queues(
@@ -471,7 +470,7 @@ impl Backend for RedisBackend {
         let deadline = Deadline::after(limit);
         let args = (new.map_or_else(String::new, |id| id.to_string()), self.0.config.restart_wait);
         let (found, is_empty, since_restart, is_volatile): (_, _, Option<i64>, bool) =
-            self.run(&self.0.scripts.identify, args, limit).await?;
+            connection::call_with_login(&self.0.pool, limit, &self.0.scripts.identify, args).await?;
         let state = IdentityState::of(self.parsed(identity::parse(found))?, new, is_empty);
         let split = identity::compare_hosts(
             &self.0.config,

@@ -100,6 +100,13 @@ impl<D: Dialect> KeyedLocks<D> {
         }
     }
 
+    /// After a close. A short command without keys would wait a round trip for the rows of others.
+    pub(crate) async fn sweep_if_used(&self, deadline: Deadline) {
+        if self.is_used.load(Ordering::Relaxed) {
+            self.sweep(deadline).await;
+        }
+    }
+
     /// Deletes the rows of sessions that are over. A row that stays is free all the same, and the next sweep
     /// deletes it.
     pub(crate) async fn sweep(&self, deadline: Deadline) {

@@ -200,7 +200,7 @@ impl Backend for MysqlBackend {
         let acquired = self.acquire_parts(session, names, &read, limit).await?;
 
         self.0.watches.judged(names, once, &acquired, limit);
-        Ok(AcquireReport::new(acquired, read.into_claims()))
+        Ok(AcquireReport::with_read(acquired, read.into_claims().unwrap_or_default()))
     }
 
     fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {
@@ -224,7 +224,7 @@ impl Backend for MysqlBackend {
         let text = format!("call simba_close(x'{session}')");
         let deadline = Deadline::after(limit);
         self.repeatable(limit, text).await?;
-        self.0.keyed.sweep(deadline).await;
+        self.0.keyed.sweep_if_used(deadline).await;
         Ok(())
     }
 

@@ -4,7 +4,7 @@
 //! the read begins after the grants. If an acquire has several requests, only the read of the last one
 //! counts.
 
-use std::time::Duration;
+use std::{collections::HashMap, time::Duration};
 
 use mysql_async::Row;
 use parking_lot::Mutex;
@@ -26,7 +26,8 @@ const READ: &str = "/*M! set statement lock_wait_timeout = 0 for */ \
 pub(super) struct ReadBehind<'a> {
     stored: &'a StoredNames,
     wanted: &'a [LeaseName],
-    rows: Mutex<Vec<Row>>,
+    /// `None` unless the read has succeeded.
+    rows: Mutex<Option<Vec<Row>>>,
 }
 
 impl<'a> ReadBehind<'a> {
@@ -51,11 +52,11 @@ impl<'a> ReadBehind<'a> {
         let deadline = Deadline::after(limit);
         let keys: Vec<String> = self.wanted.iter().map(|name| self.stored.key(name)).collect();
         let text = format!("{acquire}; {READ} where name in ('{}')", keys.join("','"));
-        self.rows.lock().clear();
+        *self.rows.lock() = None;
 
         let failure = match attempt(pool, killer, text, Access::Write, wait, limit).await {
             Ok(Attempt::Done(mut results)) => {
-                *self.rows.lock() = results.pop().unwrap_or_default();
+                *self.rows.lock() = results.pop();
                 return Ok(results);
             }
             Ok(Attempt::Blocked(failure)) | Err(failure) => failure,
@@ -67,11 +68,13 @@ impl<'a> ReadBehind<'a> {
         result.map_err(|failure| Failure { effect: Effect::Unknown, ..failure })
     }
 
-    pub(super) fn into_claims(self) -> Vec<(LeaseName, Claim)> {
+    /// Each wanted name with its claim. Returns `None` if the read has failed.
+    pub(super) fn into_claims(self) -> Option<Vec<(LeaseName, Option<Claim>)>> {
         let parse = |row: &Row| {
             let key: String = replies::column(row, 3).ok()?;
             Some((self.stored.name(&key)?, replies::claim(row, 0).ok()?))
         };
-        self.rows.into_inner().iter().filter_map(parse).collect()
+        let found: HashMap<_, _> = self.rows.into_inner()?.iter().map(parse).collect::<Option<_>>()?;
+        Some(self.wanted.iter().map(|name| (name.clone(), found.get(name).copied())).collect())
     }
 }

@@ -383,7 +383,7 @@ impl Backend for PostgresBackend {
         let deadline = Deadline::after(limit);
         again_if_cut(limit, call).await?;
 
-        self.0.keyed.sweep(deadline).await;
+        self.0.keyed.sweep_if_used(deadline).await;
         Ok(())
     }
 

@@ -15,6 +15,7 @@ use tokio::{
     runtime::Handle,
     time::{sleep, timeout, timeout_at},
 };
+use tokio_postgres::Row;
 
 use super::{
     calls::{CANCELLING, MarkedClient},
@@ -85,7 +86,33 @@ where
     F: Future<Output = Result<T, Error>>,
 {
     let deadline = Deadline::after(limit);
-    let mut open = checkout(pool, is_for_session, deadline).await?;
+    run(pool, checkout(pool, is_for_session, deadline).await?, deadline, act).await
+}
+
+/// As [`call`], for a query that changes nothing. On a new direct connection it shares the round trip of the
+/// check of the tables.
+pub(crate) async fn read(
+    pool: &ConnectionPool,
+    is_for_session: bool,
+    limit: Duration,
+    sql: &str,
+) -> Result<Vec<Row>, Failure> {
+    let deadline = Deadline::after(limit);
+    let mut open = pool.checkout(deadline).await?;
+
+    // The query also fails if the check has yet to create the tables.
+    match check_tables(pool, &mut open, is_for_session, deadline, Some(sql)).await? {
+        Some(rows) => open.finish(Ok(Ok(rows))),
+        None => run(pool, open, deadline, |client| async move { client.query_typed(sql, &[]).await }).await,
+    }
+}
+
+async fn run<T, F: Future<Output = Result<T, Error>>>(
+    pool: &ConnectionPool,
+    mut open: Checkout<'_, PostgresConnector>,
+    deadline: Deadline,
+    act: impl FnOnce(Arc<MarkedClient>) -> F,
+) -> Result<T, Failure> {
     let running = RunningCall::new(pool, &open);
     if open.pipelines {
         open.pipeline();
@@ -105,24 +132,37 @@ pub(crate) async fn checkout(
     is_for_session: bool,
     deadline: Deadline,
 ) -> Result<Checkout<'_, PostgresConnector>, Failure> {
-    let connector = pool.connector();
     let mut open = pool.checkout(deadline).await?;
+    check_tables(pool, &mut open, is_for_session, deadline, None).await?;
+    Ok(open)
+}
 
+/// Checks the tables if that is due. Returns the rows of the query `behind`, if it has run with that check.
+async fn check_tables(
+    pool: &ConnectionPool,
+    open: &mut OpenConnection,
+    is_for_session: bool,
+    deadline: Deadline,
+    behind: Option<&str>,
+) -> Result<Option<Vec<Row>>, Failure> {
+    let connector = pool.connector();
     let is_in_doubt = connector.doubts_tables.swap(false, Ordering::Relaxed);
-    if is_in_doubt || open.checked < Some(is_for_session) {
-        let running = RunningCall::new(pool, &open);
-        let client = open.client.within(deadline.left());
-        // Boxed, or this rarely used future would enlarge that of every call.
-        let found =
-            timeout_at(deadline.0, Box::pin(tables::find(&connector.logins, &client, is_for_session))).await;
-        let found = found.map_err(|_| connector.timed_out(Effect::None))?;
-        running.finish();
-
-        found?;
-        open.checked = Some(is_for_session);
+    if !is_in_doubt && open.checked >= Some(is_for_session) {
+        return Ok(None);
     }
 
-    Ok(open)
+    let running = RunningCall::new(pool, open);
+    let client = open.client.within(deadline.left());
+    let query = async { client.query_typed(behind.filter(|_| client.is_direct())?, &[]).await.ok() };
+    // Boxed, or these rarely used futures would enlarge that of every call.
+    let both =
+        Box::pin(async { tokio::join!(tables::find(&connector.logins, &client, is_for_session), query) });
+    let (found, rows) = timeout_at(deadline.0, both).await.map_err(|_| connector.timed_out(Effect::None))?;
+    running.finish();
+
+    found?;
+    open.checked = Some(is_for_session);
+    Ok(rows)
 }
 
 /// Runs a statement about other connections. It does not look at the tables, which may be locked.

@@ -11,7 +11,7 @@ use tokio_postgres::{Row, types::Type};
 
 use super::{
     calls::MarkedClient,
-    connection::{ConnectionPool, call, call_server},
+    connection::{self, ConnectionPool, call, call_server},
     error::Error,
     login::Logins,
     replies::column,
@@ -46,14 +46,7 @@ pub(crate) async fn identify(
         return Ok(identity(format!("postgres://{}", config.place()), IdentityState::Unnamed, found));
     }
 
-    let find = || {
-        call(
-            pool,
-            new.is_some(),
-            deadline.left(),
-            |client| async move { client.query_typed(FIND, &[]).await },
-        )
-    };
+    let find = || connection::read(pool, new.is_some(), deadline.left(), FIND);
     let read =
         |rows: &[Row]| parse_identity(rows, new).map_err(|what| unreadable(config.display_name(), what));
     let rows = match find().await {

@@ -20,11 +20,11 @@ use crate::postgres::{
 };
 
 /// The `offset` makes the server find the leases by their names, because a session may have very many.
-const READ: &str = "select f.planned_ms, f.token, f.finished, f.name, array(
+const READ: &str = "select f.planned_ms, f.token, f.finished, c.name, array(
         select l.name || ' ' || l.token
         from unnest($2) g (name), lateral (select * from simba_lease l where l.name = g.name offset 0) l
         where l.session = $1::text::uuid
-    ) from simba_fire f where f.name = any($3)";
+    ) from unnest($3) c (name) left join lateral (select * from simba_fire where name = c.name offset 0) f on true";
 
 /// The least wait for the read after the acquire's reply. The scheduler alone can delay it as long.
 const MIN_GRACE: Duration = Duration::from_millis(10);
@@ -51,8 +51,8 @@ impl PostgresBackend {
         let grace = took.max(MIN_GRACE).min(deadline.left() / 2);
         let Ok(Ok(Ok(rows))) = timeout(grace, read).await else { return Ok(acquired.into()) };
 
-        let claims = rows.iter().filter_map(|row| self.claim_after(names, &acquired, row)).collect();
-        Ok(AcquireReport::new(acquired, claims))
+        let read: Vec<_> = rows.iter().filter_map(|row| self.claim_after(names, &acquired, row)).collect();
+        Ok(AcquireReport::with_read(acquired, read))
     }
 
     async fn read(
@@ -78,8 +78,13 @@ impl PostgresBackend {
         connection::call(&self.0.pool, false, limit, call).await
     }
 
-    /// The claim in a row, if its snapshot has all grants of the acquire.
-    fn claim_after(&self, names: &[LeaseName], acquired: &Acquired, row: &Row) -> Option<(LeaseName, Claim)> {
+    /// The name in a row and its claim, if the row's snapshot has all grants of the acquire.
+    fn claim_after(
+        &self,
+        names: &[LeaseName],
+        acquired: &Acquired,
+        row: &Row,
+    ) -> Option<(LeaseName, Option<Claim>)> {
         let Acquired::Judged { outcomes, .. } = acquired else { return None };
         let seen: HashSet<&str> = row.try_get::<_, Vec<&str>>(4).ok()?.into_iter().collect();
 
@@ -94,6 +99,7 @@ impl PostgresBackend {
         }
 
         let name = self.0.names.name(row.try_get(3).ok()?)?;
-        Some((name, replies::claim(row).ok()?))
+        let token: Option<i64> = row.try_get(1).ok()?;
+        Some((name, token.map(|_| replies::claim(row)).transpose().ok()?))
     }
 }
