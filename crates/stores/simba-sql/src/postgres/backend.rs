@@ -3,7 +3,11 @@
 mod leases;
 mod read_behind;
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use simba_backend::{
@@ -81,7 +85,10 @@ impl PostgresBackend {
     /// # Errors
     /// As [`new`](Self::new).
     pub fn renewed(&self, config: PostgresConfig) -> Result<Self, Failure> {
-        Self::with_counts(config, Arc::clone(&self.0.key_counts))
+        let renewed = Self::with_counts(config, Arc::clone(&self.0.key_counts))?;
+        let is_upgraded = self.0.connector.logins.is_upgraded.load(Ordering::Relaxed);
+        renewed.0.connector.logins.is_upgraded.store(is_upgraded, Ordering::Relaxed);
+        Ok(renewed)
     }
 
     fn with_counts(config: PostgresConfig, key_counts: Arc<KeyCounts>) -> Result<Self, Failure> {

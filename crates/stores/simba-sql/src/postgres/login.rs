@@ -49,6 +49,8 @@ pub(crate) struct Logins {
     handshake: Arc<Handshake>,
     /// Whether this client has yet to look for overdue calls, or has given up a call since.
     pub(crate) may_be_overdue: AtomicBool,
+    /// Whether the last check for a session has found the functions of 0.2.0 or later.
+    pub(crate) is_upgraded: AtomicBool,
 }
 
 /// The state of a login, which continues after its caller has timed out.
@@ -66,7 +68,13 @@ impl Logins {
         let is_pooled = config.hosts.iter().map(|_| AtomicBool::new(false)).collect();
         let config = Arc::new(config);
         let handshake = Arc::new(Handshake { config: Arc::clone(&config), is_pooled });
-        Ok(Self { config, link: Link::default(), handshake, may_be_overdue: AtomicBool::new(true) })
+        Ok(Self {
+            config,
+            link: Link::default(),
+            handshake,
+            may_be_overdue: AtomicBool::new(true),
+            is_upgraded: AtomicBool::new(false),
+        })
     }
 
     /// For a new connection. The search reads the state of all server processes, so a client must not repeat

@@ -1,5 +1,7 @@
 //! What a new connection checks, and when a node installs the schema.
 
+use std::sync::atomic::Ordering;
+
 use simba_backend::{Effect, Failure, FailureKind};
 use tokio_postgres::error::SqlState;
 
@@ -103,6 +105,10 @@ pub(crate) async fn find(
         let text = "Simba's functions were not set up for the parameter `schema`, and could use other tables; run \
                     `simba schema apply` with this URL, as their owner";
         return Err(unsuitable(config, text));
+    }
+
+    if let Some(objects) = found.objects {
+        logins.is_upgraded.store(objects.revision() > 0, Ordering::Relaxed);
     }
     Ok(())
 }

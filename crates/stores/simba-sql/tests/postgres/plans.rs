@@ -5,15 +5,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 use simba_backend::{InspectQuery, RecordKind, RecordQuery};
 use simba_services::Postgres;
 use simba_sql::postgres::{
-    schema,
+    PostgresBackend, schema,
     tokio_postgres::{AsyncMessage, Client, Config, NoTls},
 };
 use simba_tck::{
     Shortcuts,
-    rig::{PLENTY, name, wait},
+    rig::{PLENTY, name, owner, wait},
 };
 
-use crate::{Database, store};
+use crate::{Database, config, store};
 
 /// As many names as make a square stand out.
 const NAMES: usize = 1_000;
@@ -166,6 +166,31 @@ fn serves_a_table_that_has_grown(schema: &str) {
 #[test]
 fn a_plan_that_was_made_for_an_empty_table_serves_a_large_one() {
     serves_a_table_that_has_grown(schema::sql());
+}
+
+/// The functions of 0.1.0 need new plans, and only a store without a revision can have them.
+#[test]
+fn plans_are_discarded_only_on_a_store_that_was_not_upgraded() {
+    let server = Postgres::start_with(&["fsync=off", "log_statement=all"]);
+    assert_eq!(server.sql("postgres", schema::sql()), "");
+
+    let discards = |prefix: &str| {
+        let config = config(&server.url("postgres")).create(false);
+        let first = PostgresBackend::new(config.clone()).expect("a store");
+        let session =
+            wait(simba_backend::Backend::open(&first, PLENTY, &owner(), PLENTY)).expect("a session").session;
+
+        for store in [first.renewed(config).expect("a store"), first] {
+            let names = [name(&format!("{prefix}-1")), name(&format!("{prefix}-2"))];
+            wait(simba_backend::Backend::acquire(&store, session, &names, &names, &[], PLENTY))
+                .expect("a reply");
+        }
+        server.process().log().matches("discard plans").count()
+    };
+    assert_eq!(discards("new"), 0);
+
+    assert_eq!(server.sql("postgres", "delete from simba_meta where key = 'revision'"), "");
+    assert_eq!(discards("old"), 2);
 }
 
 /// `simba status` reads page after page.

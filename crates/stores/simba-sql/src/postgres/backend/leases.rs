@@ -1,7 +1,10 @@
 //! Chooses and runs the statement for one part of an acquire or a release: for one name, for many, or for
 //! keyed locks.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use simba_backend::{Acquired, Failure, Grant, LeaseName, SessionId};
 use tokio_postgres::{Row, types::Type};
@@ -102,7 +105,7 @@ impl PostgresBackend {
             "select * from simba_queue_acquire($1::text::uuid, $2, $5, $6, $4)",
         );
 
-        let discards_plans = if names.len() > FEW_NAMES { true } else { self.expire_plans() };
+        let discards_plans = self.expire_plans(names.len());
         let call = |client: Arc<MarkedClient>| async move {
             if !discards_plans {
                 return client.query_either(ACQUIRE, params).await;
@@ -160,14 +163,17 @@ impl PostgresBackend {
     /// keeps until its owner upgrades it, need a plan for the table as it is now. A connection keeps its
     /// plans, and one for an empty table takes minutes for thousands of names. But short locks make thousands
     /// of calls a second.
-    fn expire_plans(&self) -> bool {
+    fn expire_plans(&self, names: usize) -> bool {
+        if self.0.connector.logins.is_upgraded.load(Ordering::Relaxed) {
+            return false;
+        }
         let mut discarded = self.0.plans_discarded.lock();
 
         let are_old = discarded.is_none_or(|discarded| discarded.elapsed() >= PLAN_LIFETIME);
         if are_old {
             *discarded = Some(self.0.connector.logins.link.line.used());
         }
-        are_old
+        are_old || names > FEW_NAMES
     }
 
     async fn acquire_one(
