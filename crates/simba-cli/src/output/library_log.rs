@@ -25,6 +25,20 @@ const EXIT_WAIT: Duration = Duration::from_millis(200);
 /// Each is disconnected when the events of its client have been logged.
 static CLIENTS: Mutex<Vec<Receiver<()>>> = Mutex::new(Vec::new());
 
+/// The warnings about the wait for a restarted store, while they are deferred.
+static RESTART_WAITS: Mutex<Option<Vec<String>>> = Mutex::new(None);
+
+/// For a command that may exit before it needs a lease, and then has not waited for anything.
+pub(crate) fn defer_restart_wait() {
+    *RESTART_WAITS.lock() = Some(Vec::new());
+}
+
+/// Logs the last deferred warning, and defers no more.
+pub(crate) fn report_restart_wait() {
+    let deferred = RESTART_WAITS.lock().take();
+    deferred.and_then(|mut all| all.pop()).into_iter().for_each(log::warn);
+}
+
 /// Begins to pass the warnings on, unless the program that embeds the CLI has a subscriber.
 pub(crate) fn begin() {
     subscriber::set_global_default(Forward { _in_use: None }).ok();
@@ -62,6 +76,12 @@ impl Subscriber for Forward {
     fn event(&self, event: &Event<'_>) {
         let mut text = Text::default();
         event.record(&mut text);
+        if event.metadata().name() == "RestartWait"
+            && let Some(deferred) = &mut *RESTART_WAITS.lock()
+        {
+            return deferred.push(text.message);
+        }
+
         let level = match *event.metadata().level() {
             Level::ERROR => "error",
             Level::WARN => "warning",

@@ -99,7 +99,7 @@ impl KnownStore {
         let Some(wait) = wait.filter(|wait| !wait.left(lease).is_zero()) else { return };
 
         let left = wait.left(lease).saturating_add(RESTART_WAIT_MARGIN);
-        tracing::warn!("waiting {}: {}", Roughly(left), wait.failure);
+        tracing::warn!(name: "RestartWait", "waiting {}: {}", Roughly(left), wait.failure);
         lock(&self.memory).grants_from = Some((now.saturating_add(left), wait.failure));
     }
 
