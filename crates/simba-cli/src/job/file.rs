@@ -302,7 +302,7 @@ impl Reader<'_> {
                 if key == "env" {
                     table.env = self.env(entry);
                 } else if table.values.insert(key, (value_of(key, entry)?, &entry.origin)).is_some() {
-                    return Err(format!("{key:?} is also set under its other name; remove one"));
+                    return Err(format!("{:?} is also set under its other name; remove one", entry.key));
                 }
                 Ok(())
             });
@@ -416,7 +416,7 @@ impl Reader<'_> {
         }
 
         for fault in schedule.as_ref().err().into_iter().flatten() {
-            let text = with_key_after(&fault.text);
+            let text = with_usual_keys(&fault.text);
             match fault.at {
                 Some(at) => self.fault(table.values[said[at].0].1, text),
                 None => self.fault(&entry.origin, format!("job {:?}: {text}", entry.key)),
@@ -501,9 +501,11 @@ impl Reader<'_> {
     }
 }
 
-/// The library's messages call the key `after` by its second name, which few files use.
-fn with_key_after(message: &str) -> String {
+/// The library's messages call the keys `after` and `offset` by their second names, which few files use.
+fn with_usual_keys(message: &str) -> String {
     message
+        .replace("\"at\" has no meaning", "\"offset\" has no meaning")
+        .replace("remove \"at\"", "remove \"offset\"")
         .replace("with \"delay\"", "with \"after\"")
         .replace("instead of \"delay\"", "instead of \"after\"")
         .replace(" and delay", " and after")

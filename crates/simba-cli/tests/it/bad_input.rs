@@ -429,3 +429,18 @@ fn a_cell_may_be_wider_than_a_format_width() {
     assert_eq!(ran.code, Some(0), "{}", ran.err);
     assert!(ran.out.contains(&cron));
 }
+
+#[test]
+fn an_error_in_a_jobs_file_calls_an_offset_by_its_usual_key() {
+    let sandbox = CliSandbox::new();
+    for keys in ["", "cron = '@daily'", "after = '1h'", "every = '1h'\nat = '5m'"] {
+        let text = format!("[jobs.a]\ncommand = 'true'\n{keys}\noffset = '5m'");
+        fs::write(sandbox.path("jobs.toml"), text).unwrap();
+
+        let ran = sandbox.run(&["cron", "jobs.toml", "--check"]);
+        assert!(
+            ran.code == Some(64) && ran.err.contains("\"offset\"") && !ran.err.contains("\"at\""),
+            "{ran:?}"
+        );
+    }
+}
