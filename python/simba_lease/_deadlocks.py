@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ._database import Database
-from ._grant import Grant, Lease
+from ._grant import Grant, Lease, describe
 from ._hold import Hold
 from ._sql import never_waits, rolls_back
 from .errors import Deadlock
@@ -55,7 +55,7 @@ class LockWait:
         limit, reason = min(self._limits(), default=(math.inf, ""))
         limit *= 1 + _SPREAD * (hash(self._missing[0]) % 1000) / 1000
         if waited >= limit:
-            raise Deadlock(f"gave up waiting for {self._missing[0][0]!r} after {waited:.0f}s: {reason}")
+            raise Deadlock(f"gave up waiting for {describe(self._missing)} after {waited:.0f}s: {reason}")
 
         self._next_check = min(limit, waited + self._hold.locks.lease)
         return self._next_check - waited
@@ -127,8 +127,8 @@ class RowWaits:
 
 def _keeps(grant: Grant) -> str:
     return (
-        f"this transaction keeps the lock {grant.leases[0][0]!r}, for which the holder may be waiting; roll "
-        "back, and run it again"
+        f"this transaction keeps the lock {describe(grant.leases)}, for which the holder may be waiting; "
+        "roll back, and run it again"
     )
 
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
@@ -111,6 +112,9 @@ def test_of_two_transactions_that_lock_in_opposite_orders_one_commits(bank, fres
 
     first, second = outcomes(on_a_host("ab"), on_a_host("ba"))
     assert first is None and isinstance(second, simba.Deadlock) and "lock_all" in str(second)
+    assert re.search(
+        "for 'account' with the key 'a' .* keeps the lock 'account' with the key 'b'", str(second)
+    )
     assert [bank.balance(key) for key in "ab"] == [1, 1]
 
 
