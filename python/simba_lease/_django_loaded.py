@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
+import importlib
+import json
 from collections.abc import Collection, Mapping
-from functools import lru_cache
+from functools import lru_cache, wraps
 from time import monotonic
 from typing import Any, NamedTuple, TypeAlias
 
 from ._changes import Part
-from ._values import copies_of, value_of
+from ._values import copy_of, value_of
 
 Record: TypeAlias = tuple[Any, ...]
 """The fields of a `Loaded`, which takes too long to make for every row. Empty for an unknown instance."""
 
 _CONTAINERS = "JSONField", "ArrayField", "HStoreField"
-_NO_COPIES: dict[str, object] = {}
-_NEVER: dict[str, float] = {}
+
+_decoded: dict[str, tuple[object, str]] = {}
+"""The latest value of each name of a `JSONField`, with its text. Django makes the instance next."""
 
 
 class _Unpickled(tuple[Any, ...]):
@@ -30,10 +33,10 @@ class Loaded(NamedTuple):
     at: float
     names: Any
     values: Any
-    copies: Mapping[str, object]
+    copies: dict[str, object] = {}  # noqa: RUF012
     """Of the values that can be changed in place."""
-    is_saved: bool
-    renewed_at: Mapping[str, float]
+    is_saved: bool = False
+    renewed_at: dict[str, float] = {}  # noqa: RUF012
     """The fields that it has since saved or reloaded by name."""
 
     def by_name(self) -> dict[str, object]:
@@ -67,12 +70,55 @@ def record_loads(base: Any) -> None:
         else:
             instance = load(cls, db, field_names, values)
 
-        copies = copies_of(instance.__dict__, _containers[cls]) if _containers[cls] else _NO_COPIES
-        instance._state.simba_loaded = _Unpickled((monotonic(), field_names, values, copies, False, _NEVER))
+        if containers := _containers[cls]:
+            copies = _copies_of(instance.__dict__, containers, is_saved=False)
+            instance._state.simba_loaded = _Unpickled((monotonic(), field_names, values, copies))
+        else:
+            instance._state.simba_loaded = _Unpickled((monotonic(), field_names, values))
         return instance
 
     base.ModelState.simba_loaded = base.ModelState.simba_undos = ()
     base.Model.from_db = classmethod(from_db)
+
+
+def record_json_texts() -> None:
+    """The text that a value came from is a copy that costs nothing to make."""
+    module = importlib.import_module("django.db.models.fields.json")
+    kind, convert = module.JSONField, module.JSONField.from_db_value
+    # `json.loads` without its search for surrounding whitespace. That saves what the record costs.
+    decode = json.JSONDecoder().raw_decode
+
+    @wraps(convert)
+    def from_db_value(field: Any, value: Any, expression: object, connection: object) -> object:
+        if type(field) is kind and field.decoder is None and type(value) is str and value[:1] in "{[":
+            try:
+                decoded, end = decode(value)
+            except json.JSONDecodeError:
+                end = None
+
+            if end == len(value):
+                _decoded[field.name] = decoded, value
+                return decoded
+
+        return convert(field, value, expression, connection)
+
+    # Another package may have replaced Django's decoding.
+    if getattr(convert, "__globals__", None) is vars(module) and module.json is json:
+        kind.from_db_value = from_db_value
+
+
+def _copies_of(values: Mapping[str, object], names: list[str], is_saved: bool) -> dict[str, object]:
+    copies = {}
+    for name in names:
+        if is_saved:
+            # The value may have changed since.
+            _decoded.pop(name, None)
+
+        if name in values:
+            # The text may be that of another thread or model.
+            latest = _decoded.get(name)
+            copies[name] = latest[1] if latest and latest[0] is values[name] else copy_of(values[name])
+    return copies
 
 
 def undo_rolled_back(state: Any) -> None:
@@ -99,22 +145,20 @@ def remember(instance: Any, names: Collection[str] | None, is_saved: bool) -> No
         # Every `save()` pays for this, so it does not search the fields.
         values = instance.__dict__.copy()
         del values["_state"]
-        copies = copies_of(values, containers) if containers else _NO_COPIES
-        state.simba_loaded = _Unpickled((now, values, values.values(), copies, is_saved, _NEVER))
+        copies = _copies_of(values, containers, is_saved) if containers else {}
+        state.simba_loaded = _Unpickled((now, values, values.values(), copies, is_saved))
         return
 
-    unknown = now, (), (), _NO_COPIES, False, _NEVER
-    at, old_names, old_values, copies, was_saved, renewed_at = state.simba_loaded or unknown
+    old = Loaded(*state.simba_loaded or (now, (), ()))
     present = instance.__dict__
     renewed = {
         name: present[name] for name in _attnames(instance.__class__, frozenset(names)) if name in present
     }
-    values = dict(zip(old_names, old_values, strict=False)) | renewed
-    renewed_at = renewed_at | dict.fromkeys(renewed, now)
-    if containers:
-        copies = copies | copies_of(renewed, containers)
+    values = dict(zip(old.names, old.values, strict=False)) | renewed
+    renewed_at = old.renewed_at | dict.fromkeys(renewed, now)
+    copies = old.copies | _copies_of(renewed, containers, is_saved) if containers else old.copies
 
-    state.simba_loaded = _Unpickled((at, values, values.values(), copies, was_saved, renewed_at))
+    state.simba_loaded = _Unpickled((old.at, values, values.values(), copies, old.is_saved, renewed_at))
 
 
 @lru_cache(maxsize=1024)

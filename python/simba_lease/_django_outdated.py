@@ -1,6 +1,6 @@
 """Finds the `save()` of an instance that is older than the caller's lock.
 
-Django forgets what it has loaded, and has no signal for a reload. So this wraps three public methods.
+Django forgets what it has loaded, and has no signal for a reload. So this wraps four public methods.
 """
 
 from __future__ import annotations
@@ -12,7 +12,15 @@ from typing import Any
 
 from ._changes import Change, Save, current_save
 from ._django import django_db, table_name
-from ._django_loaded import Loaded, fields_named, record_loads, remember, undo_on_rollback, undo_rolled_back
+from ._django_loaded import (
+    Loaded,
+    fields_named,
+    record_json_texts,
+    record_loads,
+    remember,
+    undo_on_rollback,
+    undo_rolled_back,
+)
 from ._grant import Grant
 from ._hold import held_leases, writing_holds
 from ._outdated import Overwrite, outdated
@@ -24,6 +32,7 @@ from ._values import has_changed, is_time_between
 def watch_instances() -> None:
     base = importlib.import_module("django.db.models.base")
     record_loads(base)
+    record_json_texts()
 
     # A package such as django-model-utils may have put the original methods into a model already.
     for kind in set(_with_subclasses(base.Model)):

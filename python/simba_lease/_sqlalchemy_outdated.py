@@ -13,7 +13,7 @@ from ._changes import Change, new_changes
 from ._grant import Grant
 from ._hold import held_leases, record_change, writing_holds
 from ._outdated import Overwrite, outdated
-from ._values import copies_of, has_changed, value_of
+from ._values import copy_of, has_changed, value_of
 
 _ROWS_PER_QUERY = 500
 
@@ -201,7 +201,11 @@ def _is_synchronized(context: Any) -> bool:
 
 
 def copy_containers(mapper: Any, _class: object = None) -> None:
-    """Keeps a copy of each JSON value or array, because SQLAlchemy forgets one that is changed in place."""
+    """Keeps a copy of each JSON value or array, because SQLAlchemy forgets one that is changed in place.
+
+    A copy at the first read of the attribute would miss a change through `vars()`. The JSON text is not
+    available either, because the drivers of PostgreSQL decode it themselves.
+    """
     sqlalchemy = sys.modules["sqlalchemy"]
     kinds = {one.key: one.columns[0].type for one in mapper.column_attrs}
     names = [
@@ -211,17 +215,26 @@ def copy_containers(mapper: Any, _class: object = None) -> None:
     ]
 
     def copy(state: Any, _context: object = None, only: Any = None) -> None:
+        values = state.dict
         if only is None:
-            state._simba_copies = copies_of(state.dict, names)
+            copies = state._simba_copies = {}
         else:
-            renewed = copies_of(state.dict, [name for name in names if name in only])
-            state._simba_copies = vars(state).get("_simba_copies", {}) | renewed
+            copies = vars(state).setdefault("_simba_copies", {})
 
-    listeners = {
-        "load": copy,
-        "refresh": copy,
-        "after_insert": lambda _mapper, _connection, state: copy(state),
-        "after_update": lambda _mapper, _connection, state: copy(state, only=state.committed_state),
-    }
-    for event, listener in listeners.items() if names else ():
-        sqlalchemy.event.listen(mapper, event, listener, raw=True)
+        for name in names:
+            if name in values and (only is None or name in only):
+                copies[name] = copy_of(values[name])
+
+    def after_insert(_mapper: object, _connection: object, state: Any) -> None:
+        copy(state)
+
+    def after_update(_mapper: object, _connection: object, state: Any) -> None:
+        if not state.committed_state.keys().isdisjoint(names):
+            copy(state, only=state.committed_state)
+
+    if names:
+        # First, because other listeners may change the value, or wrap it in a type that is slow to copy.
+        for event in "load", "refresh":
+            sqlalchemy.event.listen(mapper, event, copy, raw=True, insert=True)
+        for listener in after_insert, after_update:
+            sqlalchemy.event.listen(mapper, listener.__name__, listener, raw=True, retval=True)

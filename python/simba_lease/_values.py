@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import gc
+import json
 import marshal
 import math
 import time
-from collections.abc import Iterable, Mapping
 from datetime import UTC, date, datetime, timedelta
 from datetime import time as time_of_day
 from decimal import Decimal
 from enum import Enum
 from typing import Any
 from uuid import UUID
+
+_SCALARS = frozenset({str, int, float, bool, type(None)})
 
 
 def has_changed(loaded: Any, stored: Any) -> bool:
@@ -81,20 +84,26 @@ def is_time_between(value: object, start: float, end: float) -> bool:
     return any(start <= time.monotonic() - (clock - value).total_seconds() <= end for clock in clocks)
 
 
-def copies_of(values: Mapping[str, Any], names: Iterable[str]) -> dict[str, object]:
-    """Returns copies that survive changes in place. Each load of a JSON value pays for this."""
-    copies: dict[str, object] = {}
-    for name in names:
-        if name in values:
-            try:
-                copies[name] = marshal.dumps(values[name])
-            except ValueError:
-                copies[name] = _copy(values[name])
-    return copies
+def copy_of(value: Any) -> object:
+    """Returns a copy that survives changes in place, in the form that is quickest to make."""
+    kind = type(value)
+    # The garbage collector tracks every dictionary that has a container in it.
+    if (kind is dict and not gc.is_tracked(value)) or (
+        kind is list and _SCALARS.issuperset(map(type, value))
+    ):
+        return value.copy()
+
+    try:
+        return marshal.dumps(value)
+    except ValueError:
+        return _copy(value)
 
 
 def value_of(copy: object) -> object:
-    return marshal.loads(copy) if isinstance(copy, bytes) else copy
+    """`copy` comes from `copy_of`, or is the JSON text that a value was decoded from."""
+    if type(copy) is str:
+        return json.loads(copy)
+    return marshal.loads(copy) if type(copy) is bytes else copy
 
 
 def _copy(value: object) -> object:

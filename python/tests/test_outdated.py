@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import nullcontext, suppress
+from copy import deepcopy
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from uuid import uuid4
@@ -18,7 +19,7 @@ from test_transactions import bank, elsewhere, fresh_reads  # noqa: F401
 
 import simba_lease as simba
 from simba_lease._assignments import UNKNOWN, Assignments
-from simba_lease._values import has_changed
+from simba_lease._values import copy_of, has_changed, value_of
 
 # ruff: noqa: F811
 
@@ -136,6 +137,35 @@ def test_what_the_database_has_rounded_has_not_changed():
     assert not any(has_changed(*pair) for pair in same) and all(has_changed(*pair) for pair in changed)
 
 
+@pytest.mark.parametrize(
+    "value",
+    [
+        {"a": 1},
+        {"a": {"b": 1}},
+        {"a": [[1]]},
+        [1, "a"],
+        [{"a": 1}],
+        [[1]],
+        [Decimal(1), [2]],
+        "[1]",
+        b"1",
+        None,
+    ],
+    ids=repr,
+)
+def test_a_copy_survives_changes_at_every_depth(value):
+    def clear(one):
+        if isinstance(one, dict | list):
+            for item in one.values() if isinstance(one, dict) else one:
+                clear(item)
+            one.clear()
+
+    changed = deepcopy(value)
+    copy = copy_of(changed)
+    clear(changed)
+    assert value_of(copy) == value
+
+
 def test_an_object_that_is_reloaded_inside_the_lock_is_not_outdated(bank, fresh_reads):
     with Session(fresh_reads) as session:
         account = session.get(bank.model(), "a")
@@ -202,12 +232,18 @@ def append_in_place(order):
     flag_modified(order, "data")
 
 
+def append_without_reading_the_attribute(order):
+    vars(order)["data"]["a"].append(2)
+    flag_modified(order, "data")
+
+
 CHANGES = {
     "number": (setter("total", lambda order: order.total + 10), True),
     "text": (setter("state", lambda order: order.state + "!"), True),
     "other status": (setter("state", lambda _: uuid4().hex[:8]), True),
     "json": (setter("data", lambda order: {**order.data, uuid4().hex: 1}), True),
     "json in place": (append_in_place, True),
+    "json through vars": (append_without_reading_the_attribute, True),
     "tracked json": (lambda order: order.tracked.update({uuid4().hex: 1}), True),
     "timestamp": (setter("paid_until", lambda order: order.paid_until + timedelta(30)), True),
     "duration": (setter("credit", lambda order: order.credit + timedelta(hours=1)), True),

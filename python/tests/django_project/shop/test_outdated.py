@@ -1,3 +1,4 @@
+import json
 import pickle
 import uuid
 from contextlib import nullcontext, suppress
@@ -5,7 +6,7 @@ from datetime import timedelta
 
 from asgiref.sync import async_to_sync
 from django.db import connection, transaction
-from django.db.models import F, signals
+from django.db.models import F, JSONField, signals
 from django.test import TransactionTestCase, override_settings
 from django.utils.timezone import now
 
@@ -63,6 +64,43 @@ class LoadedEarlier(TransactionTestCase):
     def test_a_pickle_of_an_instance_does_not_need_simba(self):
         Label.objects.create()
         self.assertNotIn(b"simba_lease", pickle.dumps(Label.objects.get()))
+
+
+class JsonTexts(TransactionTestCase):
+    def test_a_field_decodes_as_without_simba(self):
+        class Tagging(json.JSONDecoder):
+            def decode(self, text):
+                return "tagged", super().decode(text)
+
+        for field in JSONField(), JSONField(decoder=Tagging):
+            for text in '{"a": [1.5]}', "[]", " [1]", "[1] ", "[1] [2]", "[1", "{", "", '"a"', "null", None:
+                expected = JSONField.from_db_value.__wrapped__(field, text, None, connection)
+                self.assertEqual(field.from_db_value(text, None, connection), expected)
+
+    def test_an_instance_does_not_take_the_text_of_another_row(self):
+        def load_another(**_):
+            Order.objects.values("items").get(pk=other.pk)
+
+        pk, other = Order.objects.create(items=[1]).pk, Order.objects.create(items=[2])
+        signals.post_init.connect(load_another, Order)
+        self.addCleanup(signals.post_init.disconnect, load_another, Order)
+
+        change(Order.objects.get(pk=pk), lambda order: order.items.append(3))
+
+    def test_a_save_replaces_the_loaded_text(self):
+        order = Order.objects.get(pk=Order.objects.create().pk)
+        order.items.append(1)
+        order.save()
+        change(order, lambda order: order.items.append(2))
+
+    def test_a_default_that_an_instance_adds_in_place_is_no_rival(self):
+        def add_default(instance, **_):
+            instance.items.append("default")
+
+        pk = Order.objects.create().pk
+        signals.post_init.connect(add_default, Order)
+        self.addCleanup(signals.post_init.disconnect, add_default, Order)
+        change(Order.objects.get(pk=pk), add_ten)
 
 
 def setter(name, value):
