@@ -81,10 +81,15 @@ impl JobState {
                 let last = node.map(|node| format!(" since {node} stopped leading")).unwrap_or_default();
                 let is_removed = node.is_some_and(|node| history.is_switched_off(node));
                 let step = if is_removed { "retire them if that was intended" } else { "check that host" };
-                let text = format!("have no leader{last}; {step}, or start them on another host");
+                let mut text = format!("have no leader{last}; {step}, or start them on another host");
+                // Its hosts may only have stepped down after the failures.
+                if self.status.failures > 0 {
+                    text = format!(
+                        "have no leader{last}, and their last runs failed, which makes a host step down; see their histories"
+                    );
+                }
                 shared = Some(Shared { text, list: "?state=no_leader#jobs" });
 
-                // Its hosts may only have stepped down after the failures.
                 if self.status.failures > 0 {
                     format!("has no leader{last}, and its last run did not succeed")
                 } else {

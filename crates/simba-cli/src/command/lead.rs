@@ -199,11 +199,16 @@ async fn run_term(
 
     loop {
         let begun = boot_nanos();
-        let outcome = keeper.run(term, Vec::new(), signals).await.outcome;
+        let finished = keeper.run(term, Vec::new(), signals).await;
+        let outcome = finished.outcome;
         let lasted = Duration::from_nanos(boot_nanos().saturating_sub(begun));
 
         if signals.was_asked_to_end() {
             return TermEnd::Quit(outcome.code());
+        }
+        if outcome == Outcome::Lost {
+            // A step-down at this moment would be recorded as the reason for the term's end.
+            keeper.outlast(term).await;
         }
         if !term.is_valid() && outcome != Outcome::GuardDied {
             let reason = term.end_reason();
@@ -214,8 +219,9 @@ async fn run_term(
             return TermEnd::Lost;
         }
 
-        if outcome.result().is_err() {
-            keeper.client.count_leader_failure(term.name());
+        // A command that only forks a daemon exits with 0, but its work never runs.
+        if outcome.result().is_err() || (finished.terminated_children && lasted < renew) {
+            keeper.client.count_leader_failure(term.name(), false);
         }
 
         let why = || outcome.result().err().unwrap_or_default();

@@ -6,6 +6,7 @@ mod five_views;
 mod guests;
 mod hidden_procedures;
 mod hosts;
+mod lost_owners;
 mod many_names;
 mod outages;
 mod raises;

@@ -18,6 +18,7 @@ mod listener;
 mod mailbox;
 mod overrun;
 mod reporter;
+mod retire;
 mod run;
 mod runner;
 mod scope;

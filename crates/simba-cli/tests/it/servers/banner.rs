@@ -3,18 +3,18 @@
 use std::{fs, thread::sleep, time::Duration};
 
 use rustix::process::Signal;
-use simba_services::Redis;
+use simba_services::{Redis, Server};
 
 use crate::{
     page::{address, get},
-    sandbox::{CliSandbox, LONG_LEASE, OFTEN, Running, until},
+    sandbox::{CliSandbox, LONG_LEASE, OFTEN, Running, SHORT_LEASE, until},
 };
 
-fn front_page(server: &Running) -> String {
+pub(super) fn front_page(server: &Running) -> String {
     get(&address(server), "/?content", "")
 }
 
-fn until_it_shows(server: &Running, text: &str) {
+pub(super) fn until_it_shows(server: &Running, text: &str) {
     until(text, || front_page(server).contains(text).then_some(()));
 }
 
@@ -57,6 +57,21 @@ fn a_leader_that_dies_during_an_outage_is_a_problem() {
 }
 
 #[test]
+fn on_redis_a_leader_says_that_it_lost_its_lease_in_an_outage() {
+    let sandbox = CliSandbox::new();
+    let redis = Redis::start();
+    let url = format!("--url={}", redis.url());
+    let leader = sandbox.spawn(&["lead", "mailer", &url, SHORT_LEASE, "--listen=0", "--", "sleep", "600"]);
+    leader.until_it_says("with token");
+
+    redis.process().freeze();
+    let page = until("the end", || Some(front_page(&leader)).filter(|page| page.contains("id=\"end-")));
+    redis.process().thaw();
+    assert!(page.contains("lost the lease") && !page.contains("stepped down"), "{page}");
+    leader.end();
+}
+
+#[test]
 fn a_leader_that_dies_while_no_browser_is_open_is_not_called_healthy() {
     let sandbox = CliSandbox::new();
     let leader = sandbox.spawn(&["lead", "mailer", "--lease=5s", "--", "sleep", "600"]);
@@ -87,14 +102,23 @@ fn a_crash_loop_is_a_problem_whatever_restarts_the_command() {
     }
     let leaders = [lead("contends", "--on-exit=contend"), lead("restarts", "--on-exit=restart")];
     let leaders = leaders.map(|args| sandbox.spawn(&args));
+    let daemon = sandbox.spawn(&[
+        "lead",
+        "forks",
+        "--on-exit=restart",
+        LONG_LEASE,
+        "--renew=30s",
+        "-c",
+        "sleep 600 &",
+    ]);
     let server = sandbox.spawn(&["serve", "--listen=0"]);
 
-    for name in ["supervised", "contends", "restarts"] {
+    for name in ["supervised", "contends", "restarts", "forks"] {
         until_it_shows(&server, &format!("{name}</a> is in a crash loop"));
         assert!(front_page(&server).contains(&format!("id=\"lease-{name}\"")));
         assert!(sandbox.run(&["top"]).out.contains(&format!("! {name} is in a crash loop")));
     }
-    leaders.into_iter().chain([server]).for_each(|process| drop(process.end()));
+    leaders.into_iter().chain([daemon, server]).for_each(|process| drop(process.end()));
 }
 
 #[test]
