@@ -4,7 +4,7 @@ use std::fmt::{self, Display, Write};
 
 use simba::PlannedInstant;
 
-use crate::{overview::is_hidden, url_name, view::instant};
+use crate::{dialog::Dialog, overview::is_hidden, url_name, view::instant};
 
 /// A piece of HTML.
 #[derive(Debug, Default)]
@@ -93,6 +93,12 @@ impl Html {
         self.raw("<button type='button' class='scripted'")
             .attribute("id", format_args!("do-{action}-{job}/{time}"));
         self.attribute("data-action", action).attribute("data-job", job).attribute("data-at", time)
+    }
+
+    /// Adds the texts of its dialog to a button.
+    pub(super) fn dialog(&mut self, dialog: &Dialog) -> &mut Self {
+        self.attribute("data-seen", dialog.fingerprint());
+        self.attribute("data-pause", &dialog.pause).attribute("data-note", &dialog.note)
     }
 
     /// Adds the command lines that an operator needs next.

@@ -11,8 +11,8 @@ use super::{
     owed::{repair_button, run_button},
 };
 use crate::{
+    dialog::Dialog,
     overview::{Fleet, JobState, show},
-    seen,
     view::{instant, outcome_in_words},
 };
 
@@ -162,8 +162,7 @@ impl Page<'_> {
                 {
                     html.attribute("data-started", instant(started));
                 }
-                html.attribute("data-note", format_args!("Scheduled for {}.", job.time(run.scheduled)));
-                html.raw(">Cancel</button>");
+                html.dialog(&Dialog::of_cancel(job, run.scheduled)).raw(">Cancel</button>");
             }
             html.raw("</p>");
         }
@@ -193,11 +192,13 @@ impl Page<'_> {
                 job.time(run.scheduled)
             };
             html.text(time).cell("outcome");
-            html.raw("<b").attribute("class", run.outcome.as_str()).element(
-                ">",
-                outcome_in_words(run),
-                "</b>",
-            );
+            html.raw("<b");
+            // The notice of an action follows its run by these.
+            if let Some(started) = run.started.filter(|_| run.manual) {
+                html.attribute("data-start", started.as_millis());
+                html.attribute("data-for", if run.backfill { instant(run.scheduled) } else { String::new() });
+            }
+            html.attribute("class", run.outcome.as_str()).element(">", outcome_in_words(run), "</b>");
             if run.attempt > 1 || run.retried {
                 html.element("<small>attempt ", run.attempt, "</small>");
             }
@@ -326,14 +327,9 @@ fn next_run(html: &mut Html, job: &JobState) {
 }
 
 fn pause_button(html: &mut Html, job: &JobState) {
-    let pause = job.active_pause();
-    let action = if pause.is_some() { "resume" } else { "pause" };
-    html.button(action, &job.name, None).attribute("data-seen", seen::of_pause(pause));
-
-    match pause.map(|pause| format!("This lifts the whole pause: {}.", pause.reason_in_words())) {
-        Some(note) => html.attribute("data-note", note).raw(">Resume</button>"),
-        None => html.raw(">Pause</button>"),
-    };
+    let (action, label) =
+        if job.active_pause().is_some() { ("resume", "Resume") } else { ("pause", "Pause") };
+    html.button(action, &job.name, None).dialog(&Dialog::of_pause(job)).element(">", label, "</button>");
     if job.leader.is_none() {
         html.raw("<small>A run needs a leader.</small>");
     }

@@ -1,14 +1,27 @@
 //! The times that a job owes, with the buttons that repair, mark or clear them.
 
-use simba::schedule::{OwedTime, RunOutcome, cleared_repair_template, repair_template};
+use std::time::Duration;
+
+use simba::{
+    clock::{BootClock, Clock},
+    schedule::{OwedTime, cleared_repair_template, command_line, repair_template},
+};
 
 use super::{Html, layout::Page};
-use crate::{overview::JobState, seen, view::instant};
+use crate::{
+    dialog::{Dialog, caution, is_running},
+    overview::{JobState, show},
+    view::{RANGE_COMMANDS, instant},
+};
+
+/// How long the page shows the outcome of a range.
+const OUTCOME_SHOWN: Duration = Duration::from_secs(3_600);
 
 const NEEDS_LEADER: &str = " disabled title='The job has no leader to run it.'";
 
 impl Page<'_> {
     pub(super) fn owed(&self, html: &mut Html, job: &JobState) {
+        self.range_progress(html, job);
         let list = &job.owed_summary;
         if list.rows.is_empty() && list.cut_until.is_none() {
             return;
@@ -21,12 +34,15 @@ impl Page<'_> {
             "" => html.section("owed", "Owed runs", job.owed),
             others => html.section("owed", "Owed runs", format!("{} to repair{others}", job.owed)),
         };
+        if job.to_settle() > 1 || list.cut_until.is_some() {
+            self.range_buttons(html, job);
+        }
         html.table(
             "owed",
             &["Scheduled", "Outcome", if self.has_actions { "Actions" } else { "To repair it" }],
         );
         for (at, time) in list.rows.iter().enumerate() {
-            self.owed_row(html, job, time, at >= job.owed + list.pending);
+            self.owed_row(html, job, time, (job.owed..job.to_settle()).contains(&at));
         }
         html.raw("</table>");
 
@@ -48,6 +64,36 @@ impl Page<'_> {
             run_button(html.section("trigger", "Manual run", effect), job);
             html.raw("</section>");
         }
+    }
+
+    fn range_progress(&self, html: &mut Html, job: &JobState) {
+        let Some(progress) = self.app.ranges.lock().get(&job.name).cloned() else { return };
+        let age = BootClock.now().saturating_since(progress.at);
+        if progress.state == "running" || age < OUTCOME_SHOWN {
+            html.raw("<p id='range'").attribute("class", progress.state).element(">", progress.text, ". ");
+            html.element("<small>", show(age), " ago</small></p>");
+        }
+    }
+
+    /// The script asks for their dialogs, which depend on the end of the range.
+    fn range_buttons(&self, html: &mut Html, job: &JobState) {
+        if !self.has_actions {
+            let [repair, mark] = RANGE_COMMANDS.map(|words| command_line(&job.name, words));
+            html.element("<p class='commands'><code>", repair, "</code> ").element(
+                "<code>",
+                mark,
+                "</code></p>",
+            );
+            return;
+        }
+
+        html.raw("<p class='buttons'>");
+        // Otherwise the repair of the newest run supersedes the others.
+        if !job.owed_summary.is_latest_only {
+            html.button("repair-range", &job.name, None);
+            html.raw(if job.leader.is_none() { NEEDS_LEADER } else { "" }).raw(">Repair all</button>");
+        }
+        html.button("mark-range", &job.name, None).raw(">Mark all done</button></p>");
     }
 
     fn owed_row(&self, html: &mut Html, job: &JobState, time: &OwedTime, is_cleared: bool) {
@@ -82,17 +128,7 @@ impl Page<'_> {
 
 /// A manual run clears the owed ones without doing their work, so this button always follows their repair.
 pub(super) fn run_button(html: &mut Html, job: &JobState) {
-    html.button("run", &job.name, None).attribute("data-seen", seen::of_job(job));
-    html.attribute("data-pause", job.pause_warning.as_deref().unwrap_or_default());
-    if job.owed > 0 {
-        let times = &job.owed_summary.in_words;
-        let effect = if job.owed_summary.is_latest_only {
-            "supersedes these owed runs, because only the latest run counts"
-        } else {
-            "clears these owed runs without repairing them"
-        };
-        html.attribute("data-note", format_args!("A success {effect}: {times}."));
-    }
+    html.button("run", &job.name, None).dialog(&Dialog::of_manual_run(job));
     if job.leader.is_none() {
         html.raw(NEEDS_LEADER);
     } else if job.status.is_running {
@@ -109,8 +145,7 @@ pub(super) fn repair_button<'a>(
     is_cleared: bool,
 ) -> &'a mut Html {
     button(html, "repair", job, time, is_cleared).attribute("data-unless-cleared", !is_cleared);
-    html.raw(if job.leader.is_none() { NEEDS_LEADER } else { "" });
-    html.attribute("data-pause", job.pause_warning.as_deref().unwrap_or_default())
+    html.raw(if job.leader.is_none() { NEEDS_LEADER } else { "" })
 }
 
 fn button<'a>(
@@ -120,34 +155,6 @@ fn button<'a>(
     time: &OwedTime,
     is_cleared: bool,
 ) -> &'a mut Html {
-    let shown = job.exact_time(time.scheduled);
-    let state = time.state().replace('_', " ");
-
-    html.button(action, &job.name, Some(time.scheduled)).attribute("data-seen", seen::of_run(time));
-    html.attribute(
-        "data-note",
-        format_args!("Scheduled for {shown}: {state}. {}", caution(time, is_cleared)),
-    );
+    html.button(action, &job.name, Some(time.scheduled)).dialog(&Dialog::of_owed(job, time, is_cleared));
     html.raw(if is_running(time) { " disabled" } else { "" })
-}
-
-fn is_running(time: &OwedTime) -> bool {
-    time.outcome == Some(RunOutcome::Running)
-}
-
-/// What an operator must know before running this time.
-fn caution(time: &OwedTime, is_cleared: bool) -> &'static str {
-    if is_running(time) || !time.needs_repair {
-        ""
-    } else if is_cleared {
-        "It was cleared by a manual run, which may have done its work."
-    } else if time.is_uncertain && time.had_started() {
-        "It is uncertain: it may have finished, so check whether its work was done."
-    } else if time.is_uncertain {
-        "The job has changed, so check whether another run has done its work."
-    } else if time.had_started() {
-        "It had started, so check whether its work was done."
-    } else {
-        ""
-    }
 }

@@ -7,11 +7,11 @@
   const content = document.getElementById("content");
   const cutOff = document.getElementById("cut-off");
   // Absolute URLs, because a browser refuses to fetch a relative one from a bookmark that contains a password.
-  const url = () => location.origin + location.pathname + (location.search ? location.search + "&" : "?") + "content";
+  const url = (query = location.search) => location.origin + location.pathname + (query ? query + "&" : "?") + "content";
   // A proxy may have given the page another path than the server knows.
   const directory = location.pathname.replace(/\/?$/, "/");
   const link = (within) => within.querySelectorAll("a[data-route]").forEach((a) => a.setAttribute("href", directory + a.dataset.route));
-  let asking = null, failure = "";
+  let asking = false, failure = "", shift = 0;
 
   // Some clocks stand still while the computer sleeps, and the other one can be set. The longer time counts.
   const now = () => ({ steady: performance.now(), wall: Date.now() });
@@ -58,6 +58,16 @@
     nearest?.focus({ preventScroll: true });
   }
 
+  // Keeps the owed run under the pointer in its place: by scrolling, or by a margin where the page cannot scroll.
+  function keepRow(change) {
+    const row = content.querySelector("#owed tr:hover"), top = row?.getBoundingClientRect().top;
+    const moved = () => row.getBoundingClientRect().top - top;
+    change();
+    if (row?.isConnected) scrollBy(0, moved());
+    shift = row?.isConnected ? shift - moved() : 0;
+    document.body.style.marginTop = shift + "px";
+  }
+
   function filter(within) {
     const words = (document.getElementById("filter")?.value ?? "").toLowerCase().split(/\s+/).filter(Boolean);
     for (const row of within.querySelectorAll(".filtered tbody tr")) {
@@ -76,28 +86,32 @@
     refresh();
   }
 
+  async function load(address) {
+    const answer = await fetch(address, { cache: "no-store", signal: AbortSignal.timeout(TIMEOUT) });
+    if (answer.status === 401) throw new Error("the server no longer accepts your password, so reload the page to log in again");
+    if (!answer.ok) throw new Error("the server responded with status " + answer.status);
+    const next = new DOMParser().parseFromString(await answer.text(), "text/html").getElementById("content");
+    if (!next) throw new Error("the response is not from Simba");
+    return next;
+  }
+
   async function refresh() {
     if (asking) return;
     const asked = url();
-    asking = new AbortController();
-    const limit = setTimeout(() => asking.abort(), TIMEOUT);
+    asking = true;
     try {
-      const answer = await fetch(asked, { cache: "no-store", signal: asking.signal });
-      if (!answer.ok) throw new Error("the server responded with status " + answer.status);
-      const next = new DOMParser().parseFromString(await answer.text(), "text/html").getElementById("content");
-      if (!next) throw new Error("the response is not from Simba");
+      const next = await load(asked);
       link(next);
       filter(next);
       const focused = trail(document.activeElement);
-      patch(content, next);
+      keepRow(() => patch(content, next));
       keepFocus(focused);
       received = now();
       failure = "";
     } catch (error) {
-      failure = error instanceof TypeError || error.name === "AbortError" ? "the server is not responding" : error.message;
+      failure = error instanceof TypeError || error instanceof DOMException ? "the server is not responding" : error.message;
     } finally {
-      clearTimeout(limit);
-      asking = null;
+      asking = false;
       show();
       if (asked !== url()) refresh();
     }
@@ -132,8 +146,10 @@
   // A new object each time the dialog opens, so that a late reply does not appear in the next dialog.
   let opened = null;
   // Shows the texts and fields of an action, or of the state that it has left.
-  function showParts(name) {
+  function showParts(name, { note, pause }) {
     for (const part of form.querySelectorAll("p[class], label")) part.hidden = !part.classList.contains(name);
+    document.getElementById("action-note").textContent = note ?? "";
+    document.getElementById("action-pause").textContent = pause ?? "";
   }
   document.addEventListener("click", ({ target }) => {
     if (target.id === "cancel") dialog.close();
@@ -141,65 +157,96 @@
     form.reset();
     opened = { ...target.dataset, label: target.textContent, trail: trail(target) };
     dialog.querySelector("h2").textContent = `${target.textContent}: ${target.dataset.job}`;
-    const { action, note, pause } = opened;
-    showParts(action);
-    document.getElementById("action-note").textContent = note ?? "";
-    Object.assign(document.getElementById("action-pause"), { textContent: pause ? pause + "." : "", hidden: !pause });
+    const { action } = opened;
+    showParts(action, opened);
     form.elements.confirm.disabled = form.elements.confirm.hidden = false;
-    form.elements.reason.required = action === "mark-done";
+    form.elements.reason.required = action.startsWith("mark");
     form.elements.confirm.textContent = action === "cancel" ? "Cancel the run" : target.textContent;
     dialog.showModal();
+    if (action.endsWith("-range")) preview();
   });
   dialog.addEventListener("close", () => keepFocus(opened.trail));
 
-  // The result of an action stays on the page, because its dialog may be closed by then.
+  async function post({ job, action, at, started, seen, unlessCleared }, more) {
+    const fields = { ...Object.fromEntries(new FormData(form)), at, started, seen, paused: form.elements.paused.checked, unless_cleared: unlessCleared === "true", ...more };
+    const body = JSON.stringify(fields, (_, value) => value || undefined);
+    const answer = await fetch(`${location.origin}${directory}api/v1/jobs/${encodeURIComponent(job)}/${action}`,
+      { method: "POST", headers: { "Content-Type": "application/json" }, body, signal: AbortSignal.timeout(ACTION_TIMEOUT) });
+    return [answer, await answer.json().catch(() => ({ error: `The server responded with status ${answer.status}` }))];
+  }
+
+  // A range can be confirmed only once its dialog shows the count for the current fields.
+  async function preview(event) {
+    const sent = opened = { ...opened };
+    form.elements.confirm.disabled = true;
+    const [, result] = await post(sent, { preview: true }).catch(() => [null, { error: "The server did not respond." }]);
+    if (sent !== opened) return;
+    showParts(sent.action, result);
+    outcome.value = result.error ?? "";
+    if (event?.target.name !== "until") form.elements.until.value ||= result.until ?? "";
+    sent.seen = result.seen;
+    form.elements.confirm.disabled = result.empty ?? true;
+  }
+  for (const name of ["until", "paused"]) form.elements[name].addEventListener("input", preview);
+
+  // The result of an action stays on the page, because its dialog may be closed by then. A job has one at a time.
   const results = document.getElementById("results");
-  const DONE = { triggered: "The run has started.", paused: "Paused.", resumed: "Resumed.", marked: "Marked as done.", cancelled: "Cancelled." };
+  const DONE = { triggered: "The run has started.", started: "Started.", paused: "Paused.", resumed: "Resumed.", marked: "Marked as done.", cancelled: "Cancelled." };
   const UNKNOWN = "The outcome is unknown: the action may have happened, or may still happen. Check the job before you retry.";
   const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
-  function addResult(sent) {
-    const { label, job } = sent;
-    results.querySelectorAll(".done").forEach((earlier) => earlier.remove());
-    const item = create("li", { className: "pending" }), text = create("span", { textContent: "Waiting\u2026" });
+  const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+  function addResult({ label, job }) {
+    for (const earlier of results.querySelectorAll(":scope > :not(.pending)")) if (earlier.job === job || earlier.className === "done") earlier.remove();
+    const item = create("li", { className: "pending", job }), text = create("span", { textContent: "Waiting\u2026" });
     const about = create("a", { textContent: `${label}: ${job}`, href: "?job=" + encodeURIComponent(job) });
     item.append(about, text, create("button", { textContent: "Dismiss", onclick: () => item.remove() }));
-    results.append(sent.result = item);
-    return (className, reply) => { item.className = className; text.textContent = reply; };
+    item.show = (className, reply) => { item.className = className; if (text.textContent !== reply) text.textContent = reply; };
+    return results.appendChild(item);
   }
   addEventListener("beforeunload", (event) => { if (results.querySelector(".pending")) event.preventDefault(); });
+
+  // Keeps a notice true by the job's page. It goes soon after a success, or when that page no longer confirms it.
+  async function follow(item, { job, at }, { state, warning, after_ms }) {
+    for (let misses = 0; item.isConnected && misses < 4; await sleep(PERIOD)) {
+      const isFollowed = state === "triggered" ? item.className !== "done" : state === "paused" && warning;
+      const page = isFollowed ? await load(url("?job=" + encodeURIComponent(job))).catch(() => null) : create("div");
+      if (!page || page.className === "old") continue;
+      const run = state === "triggered" && [...page.querySelectorAll("[data-start]")].find(({ dataset }) => dataset.for === at && dataset.start > after_ms);
+      if (run) item.show({ running: "running", succeeded: "done" }[run.className] ?? "failed", `Outcome: ${run.textContent}.`);
+      const holds = state === "paused" ? page.querySelector("[data-action=resume]") : run || item.className === "running" && page.querySelector("#job .waiting");
+      misses = holds ? 0 : misses + 1;
+    }
+    item.remove();
+  }
 
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
     const sent = opened;
-    const { job, action, at, started, seen } = sent;
-    const fields = Object.fromEntries([...new FormData(form), ...Object.entries({ at, started, seen })].filter(([, value]) => value));
-    if (sent.unlessCleared === "true") fields.unless_cleared = true;
     form.elements.confirm.disabled = true;
     outcome.value = "Waiting\u2026";
-    sent.result?.remove();
-    const showResult = addResult(sent);
-    let reply, state, isOver = true;
+    const item = addResult(sent);
+    let reply, answer, result = {};
     try {
-      const answer = await fetch(`${location.origin}${directory}api/v1/jobs/${encodeURIComponent(job)}/${action}`,
-        { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(fields), signal: AbortSignal.timeout(ACTION_TIMEOUT) });
-      const result = await answer.json().catch(() => ({ error: `The server responded with status ${answer.status}` }));
+      [answer, result] = await post(sent);
       // A store or a proxy may have failed after the write.
       reply = answer.status >= 500 || answer.ok && result.error ? `${result.error}. ${UNKNOWN}` : result.error ?? result.warning ?? "";
-      state = result.state;
-      // Only invalid input can be corrected in this dialog. Otherwise the operator must see the new state first.
-      isOver = answer.status !== 400;
     } catch {
       reply = `The server did not respond. ${UNKNOWN}`;
     }
-    showResult(reply ? "failed" : "done", (state === "paused" && reply ? "Paused. " : "") + reply || DONE[state] || "Nothing has changed.");
+    const { state } = result;
+    item.show(state === "triggered" ? "running" : DONE[state] ? "done" : "failed", `${DONE[state] ?? ""} ${reply}`.trim() || "Nothing has changed.");
+    if (DONE[state]) follow(item, sent, result);
     refresh();
     if (sent !== opened) return;
+    // Only invalid input can be corrected in this dialog. Otherwise the operator must see the new state first.
+    const isOver = answer?.status !== 400;
     outcome.value = reply;
     form.elements.confirm.disabled = form.elements.confirm.hidden = isOver;
-    if (!reply) dialog.close();
-    else if (isOver) {
-      showParts(state);
-      for (const note of form.querySelectorAll("#action-note, #action-pause")) note.textContent = "";
+    if (!reply) return dialog.close();
+    // The dialog shows the refusal, so a notice would only repeat it.
+    if (dialog.open && answer?.status < 500 && !DONE[state]) item.remove();
+    if (isOver) {
+      showParts(state, {});
       document.getElementById("cancel").focus();
     }
   });

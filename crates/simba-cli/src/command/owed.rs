@@ -10,7 +10,10 @@ use simba::{
         command_line, repair_template,
     },
 };
-use simba_axum::overview::{cut_list, unknown_list};
+use simba_axum::{
+    overview::{cut_list, unknown_list},
+    view::RANGE_COMMANDS,
+};
 
 use super::manage::with_schedule;
 use crate::{
@@ -59,6 +62,10 @@ pub(super) fn advise(job: &str, lists: &[OwedList]) {
 
     if lists.iter().flat_map(|list| &list.times).any(|time| time.is_final) {
         log::info(format!("to repair a run: {}; if its work is done: {mark}", repair_template(job, "TIME")));
+    }
+    if lists.iter().any(|list| list.count() + list.cleared.len() > 1) {
+        let [repair, mark] = RANGE_COMMANDS.map(|words| command_line(job, words));
+        log::info(format!("to repair all failed and missed runs: {repair}; to mark a range: {mark}"));
     }
     if lists.iter().any(|list| !list.cleared.is_empty()) {
         let repair = cleared_repair_template(job, "TIME");
