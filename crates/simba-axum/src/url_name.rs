@@ -3,6 +3,8 @@
 //! The name of a keyed lock contains percent signs of its own. A program encodes them again, and a person
 //! pastes the name as it is.
 
+use std::borrow::Cow;
+
 use simba::{LeaseName, backend::NameError};
 
 use crate::view::listed_name;
@@ -23,6 +25,11 @@ pub(crate) fn in_path(path: &str, exists: impl Fn(&str) -> bool) -> Result<Lease
 
 pub(crate) fn encode(name: &str) -> String {
     name.replace('%', "%25").replace('#', "%23").replace('+', "%2B")
+}
+
+/// Names for people: with the keys as the program wrote them, unless one is not text.
+pub(crate) fn readable(names: &str) -> Cow<'_, str> {
+    percent_encoding::percent_decode_str(names).decode_utf8().unwrap_or(names.into())
 }
 
 /// Names are ASCII, so each byte may become a character.

@@ -37,10 +37,7 @@ pub use self::{
     troubles::Trouble,
 };
 pub use crate::journal::{Entry, Level, Note};
-use crate::{
-    journal::Journal,
-    store::{Seen, Store},
-};
+use crate::store::{Seen, Store};
 
 /// Scans a store on request, and records what changes between scans. It opens no session.
 #[derive(Clone, Debug)]
@@ -63,7 +60,7 @@ impl Observer {
     /// # Panics
     /// Panics outside a tokio runtime.
     pub async fn look(&self, max_wait: Duration) -> Overview {
-        Overview::new(&self.store.seen(max_wait).await, &self.store.journal)
+        Overview::new(&self.store.seen(max_wait).await, &self.store)
     }
 }
 
@@ -86,7 +83,8 @@ pub struct Overview {
 }
 
 impl Overview {
-    pub(crate) fn new(seen: &Seen, journal: &Journal) -> Self {
+    pub(crate) fn new(seen: &Seen, store: &Store) -> Self {
+        let journal = &store.journal;
         let owners = seen.scan.iter().flat_map(|scan| &scan.leases).filter_map(|lease| lease.held.as_ref());
         let (ends, events) = journal.digest(|digest| (digest.ends(), digest.events()));
         let fleet = seen.scan.as_ref().map(|scan| Fleet::new(scan, journal));
@@ -97,8 +95,16 @@ impl Overview {
             .filter_map(|span| span.node.as_deref());
         let runs = fleet.iter().flat_map(|fleet| &fleet.jobs).flat_map(JobState::runs);
         let former = former.chain(runs.filter_map(|run| Some(run.node.as_ref()?.as_str())));
-        let letters = Letters::new(owners.map(|held| held.owner.node.as_str()).chain(gone).chain(former));
-        Self { fleet, failure: seen.failure.clone(), ends, events, letters, late: seen.late() }
+        let mut letters = store.letters.lock();
+        letters.update(owners.map(|held| held.owner.node.as_str()).chain(gone).chain(former));
+        Self {
+            fleet,
+            failure: seen.failure.clone(),
+            ends,
+            events,
+            letters: letters.clone(),
+            late: seen.late(),
+        }
     }
 
     /// Whether the data is stale, even if no scan has failed yet.

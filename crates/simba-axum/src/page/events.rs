@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use super::{Html, layout::Page};
-use crate::overview::{Entry, Level, Note, show};
+use crate::{
+    overview::{Entry, Level, Note, show},
+    url_name::readable,
+};
 
 impl Page<'_> {
     pub(super) fn events(&self, html: &mut Html) {
@@ -29,7 +32,7 @@ impl Page<'_> {
             html.element(">", show(entry.age()), " ago</time><span>");
 
             if let Some(lease) = lease {
-                html.element("<strong>", lease, "</strong> ");
+                html.element("<strong>", readable(lease), "</strong> ");
             }
             if let Some(node) = node {
                 self.label(html, node);

@@ -19,7 +19,7 @@ impl Page<'_> {
             html.raw("<p class='none'>No process holds a lease.</p></section>");
             return;
         }
-        html.raw("<ul class='rows'>");
+        html.raw("<ul class='rows filtered'>");
         fleet.nodes.iter().for_each(|node| self.node(html, fleet, node));
         html.raw("</ul></section>");
     }
@@ -52,7 +52,7 @@ impl Page<'_> {
     pub(super) fn group(&self, html: &mut Html, group: &GroupRecord) {
         html.raw("<div class='group'")
             .attribute("id", format_args!("group-{}-{}", group.name, group.partitions));
-        html.element("><h3>", &group.name, " <small>");
+        html.raw("><h3>").link("lease", &group.name).raw(" <small>");
         html.text(group.owners.len()).element(
             " of ",
             group.partitions,

@@ -41,7 +41,7 @@ impl Html {
 
     /// Opens a section, and adds its heading.
     pub(super) fn section(&mut self, id: &'static str, title: &str, aside: impl Display) -> &mut Self {
-        self.raw("<section id='").raw(id).element("'><h2>", title, " ").element(
+        self.raw("<section id='").raw(id).element("'><h2>", url_name::readable(title), " ").element(
             "<small>",
             aside,
             "</small></h2>",
@@ -76,8 +76,9 @@ impl Html {
 
     /// Adds a link to the detail view of a `job` or a `lease`.
     pub(super) fn link(&mut self, view: &'static str, name: impl Display) -> &mut Self {
-        let encoded = url_name::encode(&name.to_string());
-        self.raw("<a").attribute("href", format_args!("?{view}={encoded}")).element(">", &name, "</a>")
+        let name = name.to_string();
+        self.raw("<a").attribute("href", format_args!("?{view}={}", url_name::encode(&name)));
+        self.element(">", url_name::readable(&name), "</a>")
     }
 
     /// Opens the tag of a button, with which the script opens the dialog for this action.

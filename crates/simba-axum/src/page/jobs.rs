@@ -13,7 +13,7 @@ use super::{
 use crate::{
     dialog::Dialog,
     overview::{Fleet, JobState, show},
-    view::{instant, outcome_in_words},
+    view::{instant, outcome_in_words, without_escapes},
 };
 
 /// Shown instead of `ok` until the first run.
@@ -240,19 +240,6 @@ impl Page<'_> {
         }
         html.raw("</table></section>");
     }
-}
-
-/// Removes the escape sequences with which a command's output sets colours, moves the cursor or marks a link.
-fn without_escapes(output: &str) -> String {
-    let mut parts = output.split('\u{1b}');
-    let first = parts.next();
-    let texts = parts.map(|part| match part.split_at_checked(1) {
-        // A title or a link ends with BEL, or at the next escape character.
-        Some(("]", rest)) => rest.split_once(['\u{7}', '\n']).map_or("", |(_, text)| text),
-        Some(("[", rest)) => rest.trim_start_matches(|c| matches!(c, ' '..='?')).get(1..).unwrap_or(rest),
-        _ => part.trim_start_matches(|c| matches!(c, ' '..='/')).get(1..).unwrap_or(part),
-    });
-    first.into_iter().chain(texts).collect()
 }
 
 fn badge(job: &JobState) -> &'static str {

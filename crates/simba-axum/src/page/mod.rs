@@ -44,7 +44,7 @@ pub(crate) async fn page(
     operator: Option<Extension<Operator>>,
 ) -> Response {
     let query = uri.query().unwrap_or_default();
-    let overview = Overview::new(&app.store.seen(STORE_TIMEOUT).await, &app.store.journal);
+    let overview = Overview::new(&app.store.seen(STORE_TIMEOUT).await, &app.store);
 
     let wanted = query
         .split('&')

@@ -10,7 +10,12 @@
   const url = (query = location.search) => location.origin + location.pathname + (query ? query + "&" : "?") + "content";
   // A proxy may have given the page another path than the server knows.
   const directory = location.pathname.replace(/\/?$/, "/");
-  const link = (within) => within.querySelectorAll("a[data-route]").forEach((a) => a.setAttribute("href", directory + a.dataset.route));
+  function link(within) {
+    for (const a of within.querySelectorAll("a[data-route]")) a.setAttribute("href", directory + a.dataset.route);
+    // A detail view carries the overview's filters, for the way back.
+    const kept = new URLSearchParams([...new URLSearchParams(location.search)].filter(([key]) => ["state", "filter", "page"].includes(key)));
+    if (kept.size) for (const a of within.querySelectorAll("a:is([href^='?job='], [href^='?lease='])")) a.setAttribute("href", `${a.getAttribute("href")}&${kept}`);
+  }
   let asking = false, failure = "", shift = 0;
 
   // Some clocks stand still while the computer sleeps, and the other one can be set. The longer time counts.
@@ -70,8 +75,9 @@
 
   function filter(within) {
     const words = (document.getElementById("filter")?.value ?? "").toLowerCase().split(/\s+/).filter(Boolean);
-    for (const row of within.querySelectorAll(".filtered tbody tr")) {
-      const text = (row.cells[0].textContent + " " + row.querySelector(".owner")?.textContent).toLowerCase();
+    for (const row of within.querySelectorAll(".filtered :is(tbody tr, li)")) {
+      // The id has a key in the encoded form that the CLI prints.
+      const text = [row.id.replace(/^[a-z]+-/, ""), ...Array.from(row.querySelectorAll("th, .node"), (part) => part.textContent)].join(" ").toLowerCase();
       row.hidden = !words.every((word) => text.includes(word));
     }
   }
