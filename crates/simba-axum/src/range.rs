@@ -78,6 +78,10 @@ impl Range {
                 " This leaves out {left_out} that are paused, cancelled, cleared, uncertain or still due."
             );
         }
+        let cleared = runs.iter().filter(|time| list.cleared.contains(time)).count();
+        if cleared > 0 {
+            note += &format!(" A manual run has cleared {cleared} of them.");
+        }
         let cut = list.cut_until.filter(|cut| reason.is_some() && *cut <= until);
         if let Some(cut) = cut {
             note += &format!(" This also marks the unlisted runs up to {}.", job.time(cut));

@@ -195,6 +195,8 @@ mod tests {
             assert_eq!(names(&after(second), true), lost, "{second}");
             assert_eq!(names(&after(second), false), unseen, "{second}");
         }
+        let idle = ends(&before, &after(200), Gap { is_idle: true, ..gap(100) });
+        assert!(idle.iter().all(|end| end.level == Level::Warning), "nobody has visited a node's page");
         assert_eq!(names(&next(&before, 102, Vec::new()), true), ["mailer"], "the store was emptied");
     }
 }

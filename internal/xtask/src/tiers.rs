@@ -89,6 +89,7 @@ pub(crate) const DEFERRED: &[(&str, &str)] = &[
     // They take about 20 s, or much CPU time.
     ("simba-cli:it", "fence_test_tells_which_rule_a_resource_breaks"),
     ("simba-cli:it", "a_host_that_has_a_job_disabled_reports_it"),
+    ("simba-axum:routes", "each_action_is_refused_after_each_change_that_its_dialog_would_show"),
     ("simba-lease:client", "groups"),
     ("simba-lease:client", "metrics"),
     ("simba-sim:worlds", "worlds_of_the_first_seeds_break_nothing"),

@@ -50,7 +50,7 @@ try {
   await page.locator("output", { hasText: "has changed since you opened the dialog" }).waitFor();
   await close();
   await page.locator("#job-payroll", { hasText: "migration; wrong amounts" }).waitFor();
-  await result("Resume: payroll").getByText("Dismiss").click();
+  assert.equal(await result("payroll").count(), 0, "the dialog has shown the refusal");
 
   // The focus stays near a button that has gone.
   await button("payroll", "resume").click();
@@ -61,12 +61,12 @@ try {
   // A refusal and a success both appear after their dialog was closed.
   host.kill("SIGSTOP");
   try {
-    for (const reply of [/nothing ran/, /The run has started/]) {
+    for (const reply of [/nothing ran/, /Outcome: ok, manual/]) {
       await button("backup", "run").click();
       await confirm();
       await close();
       await result(/Run now: backup.*Waiting/).waitFor();
-      if (reply.test("The run has started")) host.kill("SIGCONT");
+      if (reply.test("Outcome: ok, manual")) host.kill("SIGCONT");
       await result(reply).waitFor();
       assert(await isOnScreen(result(reply)));
     }

@@ -1,37 +1,12 @@
 // An incident on PostgreSQL: two nights have failed, and two operators repair both from their own tabs.
 
 import assert from "node:assert/strict";
-import { execFileSync, spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
-import { chownSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { address, directory, env, finish, open, overflow, picture, simba, start, stop, until } from "./stage.mjs";
+import { address, directory, env, finish, open, output, overflow, picture, postgres, simba, start, stop, until } from "./stage.mjs";
 
-const output = (program, ...args) => execFileSync(program, args, { env, cwd: directory, encoding: "utf8", stdio: "pipe" }).trim();
 const write = (name, text = "") => writeFileSync(join(directory, name), text);
 const lines = (name) => readFileSync(join(directory, name), "utf8").split("\n").filter(Boolean);
-
-// A private server that listens only on a socket in its own directory. Returns the function that stops it.
-async function postgres() {
-  const data = mkdtempSync(join(tmpdir(), "simba-postgres-"));
-  const options = { cwd: data, stdio: "ignore" };
-  if (process.getuid() === 0) {
-    [options.uid, options.gid] = ["-u", "-g"].map((flag) => Number(output("id", flag, "postgres")));
-    chownSync(data, options.uid, options.gid);
-  }
-
-  execFileSync("initdb", ["-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync"], options);
-  const server = spawn("postgres", ["-D", data, "-k", data, "-c", "listen_addresses="], options);
-  await until("PostgreSQL", () => spawnSync("pg_isready", ["-h", data]).status === 0);
-  env.SIMBA_URL = `postgres:///postgres?user=postgres&host=${data}`;
-
-  return async () => {
-    server.kill("SIGINT");
-    await once(server, "exit");
-    rmSync(data, { recursive: true });
-  };
-}
 
 // Starts the host with its clock some days back. It catches up on that day's night.
 async function host(daysAgo, holds) {
@@ -120,7 +95,7 @@ try {
   // The first night, from both tabs at once.
   await inBoth((tab) => press(tab, "Repair"));
   const replies = await inBoth(confirm);
-  assert.match(replies.toSorted().join("|"), /^\|did not run/);
+  assert.match(replies.toSorted().join("|"), /^\|(did not run|.* has changed since)/);
   await press(tabs[replies.findIndex(Boolean)], "Close");
   await inBoth((tab) => tab.locator("#job", { hasText: "owes 1 run" }).waitFor());
 
@@ -156,7 +131,7 @@ try {
 
   // The overview's repair shows a pause, and runs nothing if a colleague has pressed "Run now" meanwhile.
   output(simba, "pause", "report", "--reason", "wrong <b>amounts</b>");
-  await one.getByText("Overview").click();
+  await one.locator("h1 a").click();
   await press(one.locator("#job-report", { hasText: "wrong" }), "Repair");
   assert.match(await one.locator("dialog").innerText(), /is paused by .*wrong <b>amounts<\/b>/);
   await pictures(one, "paused");

@@ -60,7 +60,7 @@ async function fleet() {
   on(1, "join", "billing", "--partitions", "12", "--", "sleep", "1000");
   on(1, "run", "migrate", "--", "sleep", "1000");
   await until("web-1 is back", async () => /^[ABC]{12}$/.test((await page.locator("#groups .grid").innerText()).replace(/\s/g, ""))
-    && await page.locator("#groups .c0").count() === 5);
+    && await page.locator("#groups li[title$=web-1]").count() === 4);
   await page.locator("#lease-outbox a").click();
   await page.locator("#terms tr", { hasText: /web-1.*did not renew in time/ }).waitFor();
   await page.getByText("Overview").click();
@@ -137,7 +137,7 @@ try {
   await row.waitFor();
   assert.match(await row.innerText(), /web-1/);
   await page.locator("#job-nightly", { hasText: "web-2" }).waitFor();
-  await until("all partitions", async () => (await page.locator("#groups .grid").innerText()).replace(/\s/g, "") === "CCCCCC");
+  await until("all partitions", async () => await page.locator("#groups li[title$=web-3]").count() === 6);
   assert.match(await page.locator("#age").innerText(), /^live, \d+s old$/);
 
   // The keyboard is enough.

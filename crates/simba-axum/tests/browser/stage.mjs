@@ -1,8 +1,9 @@
 // What the browser tests share: a directory, the processes of `simba`, and Chromium.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { mkdtempSync, mkdirSync, rmSync } from "node:fs";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { chownSync, mkdtempSync, mkdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { chromium } from "playwright-core";
@@ -36,6 +37,29 @@ export async function until(what, holds) {
 export async function address(server) {
   await until("the address", () => /http:\S+/.test(server.said));
   return server.said.match(/http:\S+/)[0];
+}
+
+export const output = (program, ...args) => execFileSync(program, args, { env, cwd: directory, encoding: "utf8", stdio: "pipe" }).trim();
+
+// A private server that listens only on a socket in its own directory. Returns the function that stops it.
+export async function postgres() {
+  const data = mkdtempSync(join(tmpdir(), "simba-postgres-"));
+  const options = { cwd: data, stdio: "ignore" };
+  if (process.getuid() === 0) {
+    [options.uid, options.gid] = ["-u", "-g"].map((flag) => Number(output("id", flag, "postgres")));
+    chownSync(data, options.uid, options.gid);
+  }
+
+  execFileSync("initdb", ["-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync"], options);
+  const server = spawn("postgres", ["-D", data, "-k", data, "-c", "listen_addresses="], options);
+  await until("PostgreSQL", () => spawnSync("pg_isready", ["-h", data]).status === 0);
+  env.SIMBA_URL = `postgres:///postgres?user=postgres&host=${data}`;
+
+  return async () => {
+    server.kill("SIGINT");
+    await once(server, "exit");
+    rmSync(data, { recursive: true });
+  };
 }
 
 export const browser = await chromium.launch({

@@ -3,6 +3,7 @@
 mod access;
 mod actions;
 mod api;
+mod dialogs;
 mod jobs;
 mod problems;
 mod service;
@@ -90,5 +91,5 @@ fn request_of(page: &str, action: &str) -> Value {
         let value = tag.split_once(&format!(" data-{name}=\""))?.1.split('"').next()?;
         (!value.is_empty()).then(|| (name.to_owned(), Value::from(value)))
     };
-    ["at", "seen"].into_iter().filter_map(field).collect()
+    ["at", "seen", "started"].into_iter().filter_map(field).collect()
 }

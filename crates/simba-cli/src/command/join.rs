@@ -202,6 +202,11 @@ async fn run(
         result = Ok(());
     }
 
+    // Nor has one that this process has stopped. A deploy would otherwise look like a crash loop.
+    if signals.was_asked_to_end() {
+        result = Ok(());
+    }
+
     // The receiver may have ended with the term.
     drop(done.send(result));
     outcome

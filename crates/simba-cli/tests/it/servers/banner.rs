@@ -3,7 +3,7 @@
 use std::{fs, thread::sleep, time::Duration};
 
 use rustix::process::Signal;
-use simba_services::{Redis, Server};
+use simba_services::Redis;
 
 use crate::{
     page::{address, get},

@@ -1,4 +1,10 @@
-//! A service that has lost its owner stays in the banner, on SQLite and on PostgreSQL.
+//! A service that has lost its owner stays in the banner, and an outdated repair is refused, on SQLite and on
+//! PostgreSQL.
+
+use std::{
+    io::{Write, read_to_string},
+    net::TcpStream,
+};
 
 use rustix::process::Signal;
 use simba_services::Postgres;
@@ -7,7 +13,10 @@ use super::{
     Console,
     banner::{front_page, until_it_shows},
 };
-use crate::sandbox::{CliSandbox, LONG_LEASE, OFTEN, Running, until};
+use crate::{
+    page::{address, get},
+    sandbox::{CliSandbox, LONG_LEASE, OFTEN, Running, until},
+};
 
 /// Long enough to survive a busy machine, and short enough to wait for.
 const LEASE: &str = "--lease=12s";
@@ -29,7 +38,8 @@ on_both_stores!(
     a_dead_owner_of_a_slot_is_a_problem_until_any_slot_has_a_new_one,
     a_leader_whose_only_host_is_drained_is_a_problem,
     a_leader_that_dies_while_the_server_is_paused_is_a_problem,
-    a_group_whose_command_keeps_failing_is_reported_as_that
+    a_group_whose_command_keeps_failing_is_reported_as_that,
+    a_repair_is_refused_after_a_pause_that_its_dialog_has_not_shown
 );
 
 fn on_sqlite(case: fn(&mut Console, &Running)) {
@@ -62,17 +72,26 @@ fn banner(page: &str) -> &str {
 }
 
 fn other_losses_do_not_displace_a_dead_leader(console: &mut Console, server: &Running) {
-    let leader = lead(console, "mailer", &["--node=web-1", LEASE]);
-    let lock = |n| {
-        console.spawn(&["run", &format!("lock-{n}"), &format!("--node=app-{n}"), LEASE, "--", "sleep", "600"])
-    };
-    let locks = Vec::from_iter((0..21).map(lock));
-    until_it_shows(server, "id=\"lease-mailer\"");
-    (0..21).for_each(|n| until_it_shows(server, &format!("id=\"lease-lock-{n}\"")));
-
     let problem = "mailer</a> has had no owner since web-1 lost it";
+    let leader = lead(console, "mailer", &["--node=web-1", LEASE]);
+    until_it_shows(server, "id=\"lease-mailer\"");
     leader.signal(Signal::KILL);
     until_it_shows(server, problem);
+
+    // So many processes slow each other down at their start.
+    let lock = |n| {
+        console.spawn(&[
+            "run",
+            &format!("lock-{n}"),
+            &format!("--node=app-{n}"),
+            "--lease=30s",
+            "--",
+            "sleep",
+            "600",
+        ])
+    };
+    let locks = Vec::from_iter((0..21).map(lock));
+    (0..21).for_each(|n| until_it_shows(server, &format!("id=\"lease-lock-{n}\"")));
     locks.iter().for_each(|lock| lock.signal(Signal::KILL));
     until_it_shows(server, "22 free, previously held");
     assert!(banner(&front_page(server)).contains(problem), "{}", front_page(server));
@@ -104,7 +123,8 @@ fn a_dead_owner_of_a_slot_is_a_problem_until_any_slot_has_a_new_one(console: &mu
     until_it_shows(server, "has had only 1 of 2 owners");
     let fourth = start("--node=web-4");
     until_it_shows(server, "No problems.");
-    [third, fourth].map(Running::end);
+    third.end();
+    fourth.end();
 }
 
 fn a_leader_whose_only_host_is_drained_is_a_problem(console: &mut Console, server: &Running) {
@@ -142,22 +162,52 @@ fn a_leader_that_dies_while_the_server_is_paused_is_a_problem(console: &mut Cons
 }
 
 fn a_group_whose_command_keeps_failing_is_reported_as_that(console: &mut Console, server: &Running) {
-    let member = console.spawn(&[
-        "join",
-        "billing",
-        "--partitions=2",
-        "--node=web-1",
-        LONG_LEASE,
-        OFTEN,
-        "-c",
-        "exit 1",
-    ]);
-    until_it_shows(server, "billing</a> is in a crash loop");
-
-    // The member leaves the group, in case another host can do the work.
-    let page = until("its absence", || {
-        Some(front_page(server)).filter(|page| page.contains("<p class='legend'></p>"))
+    let members = [("billing", "--partitions=2"), ("solo", "--partitions=1")].map(|(name, partitions)| {
+        console.spawn(&["join", name, partitions, "--node=web-1", LONG_LEASE, OFTEN, "-c", "exit 1"])
     });
-    assert!(banner(&page).contains("see the log on web-1") && !banner(&page).contains("retire"), "{page}");
-    member.end();
+    until_it_shows(server, "billing</a> is in a crash loop");
+    until_it_shows(server, "solo</a> is in a crash loop");
+
+    // The member of `solo` leaves its group, in case a standby can do the work.
+    let is_empty = |page: &String| page.contains("<p class='legend'></p>");
+    let page = until("its absence", || Some(front_page(server)).filter(is_empty));
+    assert_eq!(banner(&page).matches("see the log on web-1").count(), 2, "{page}");
+    assert!(!banner(&page).contains("retire"), "{page}");
+    members.into_iter().for_each(|member| drop(member.end()));
+}
+
+fn a_repair_is_refused_after_a_pause_that_its_dialog_has_not_shown(console: &mut Console, _: &Running) {
+    const LOGIN: &str = "Authorization: Basic YTpvcGVuIHNlc2FtZQ==\r\n";
+    std::fs::write(console.sandbox.path("password"), "open sesame").unwrap();
+    let server = console.spawn(&["serve", "--listen=0", "--allow-actions", "--password-file=password"]);
+    let command = "test -e failed || { touch failed; exit 1; }; test -z \"$SIMBA_BY_HAND\" || touch repaired";
+    let host = console.spawn(&["every", "job", "--every=2s", LONG_LEASE, OFTEN, "-c", command]);
+
+    let open = |with: &str| {
+        until("the button", || {
+            let page = get(&address(&server), "/?job=job&content", LOGIN);
+            let tag = page.split_once("data-action=\"repair\"")?.1.split('>').next()?;
+            let field = |name| tag.split_once(&format!("data-{name}=\""))?.1.split('"').next();
+            tag.contains(with)
+                .then(|| serde_json::json!({ "at": field("at"), "seen": field("seen") }).to_string())
+        })
+    };
+    let confirm = |body: String| {
+        let mut stream = TcpStream::connect(address(&server)).unwrap();
+        let headers = format!("{LOGIN}Content-Type: application/json\r\nContent-Length: {}\r\n", body.len());
+        write!(stream, "POST /api/v1/jobs/job/repair HTTP/1.0\r\n{headers}\r\n{body}").unwrap();
+        read_to_string(stream).unwrap()
+    };
+
+    let outdated = open("failed");
+    console.expect(&["pause", "job", "--reason=wrong amounts"], 0, "paused");
+    let reply = confirm(outdated);
+    assert!(reply.contains(" 409 ") && reply.contains("wrong amounts"), "{reply}");
+    assert!(!console.sandbox.path("repaired").exists());
+
+    let reply = confirm(open("wrong amounts"));
+    assert!(reply.contains("\"state\":\"triggered\""), "{reply}");
+    console.sandbox.until_there("repaired");
+    host.end();
+    server.end();
 }
