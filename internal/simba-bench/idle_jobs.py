@@ -1,14 +1,17 @@
 #!/usr/bin/env python3
-"""Measures what idle jobs cost: `simba cron` on three nodes and a private server. Linux only.
+"""Measures what idle jobs cost: `simba cron` on some nodes and a private server. Linux only.
 
     idle_jobs.py target/release/simba
     idle_jobs.py target/release/simba postgres --jobs 2000 --beside /usr/bin/simba
+    idle_jobs.py target/release/simba postgres --jobs 200 2000 --nodes 1 3 10 --seconds 365
 
 Each job is daily, has an alert hook, and is not due for hours. The first node leads all of them.
-It prints one row for each store, program and number of jobs. All figures are counts or CPU times.
+It prints one row for each store, program, number of jobs and number of nodes. All figures are counts or
+CPU times. Each store's `reads` in job_site.py says what it counts.
 """
 
 import argparse
+import itertools
 import os
 import resource
 import signal
@@ -25,9 +28,9 @@ QUIET_SECONDS = 30
 MAX_START_SECONDS_PER_JOB = 0.06
 
 HEAD = """\
-| store | program | jobs | statements a second | CPU of the nodes | CPU of the server \
-| memory of the leader | CPU of `simba jobs` |
-|---|---|--:|--:|--:|--:|--:|--:|"""
+| store | program | jobs | nodes | reads a minute | statements a second | CPU of the nodes \
+| CPU of the server | memory of the leader | CPU of `simba jobs` |
+|---|---|--:|--:|--:|--:|--:|--:|--:|--:|"""
 
 
 def cpu_seconds(processes: list[Process]) -> float:
@@ -65,28 +68,30 @@ def wait_for_rest(statements: Callable[[], int], jobs: int) -> None:
             return
 
 
-def measure(site: JobSite, store: str, simba: Path, jobs: int, seconds: int) -> list[str]:
+def measure(site: JobSite, store: str, simba: Path, jobs: int, standbys: int, seconds: int) -> list[str]:
     server = STORES[store](site)
     site.env["SIMBA_URL"] = server.url
     write_idle_jobs(site, jobs)
 
     nodes = [start_node(site, simba, "first-node")]
     site.wait_for("first-node", lambda: jobs_of(site, simba, "first-node") == jobs)
-    nodes += [start_node(site, simba, f"standby-{n}") for n in (1, 2)]
+    nodes += [start_node(site, simba, f"standby-{n}") for n in range(standbys)]
     wait_for_rest(server.statements, jobs)
 
     def counters() -> list[float]:
-        return [server.statements(), cpu_seconds(nodes), cpu_seconds([server.process])]
+        return [server.reads(), server.statements(), cpu_seconds(nodes), cpu_seconds([server.process])]
 
     before = counters()
     time.sleep(seconds)
-    statements, node_cpu, server_cpu = ((b - a) / seconds for a, b in zip(before, counters(), strict=True))
+    rates = [(b - a) / seconds for a, b in zip(before, counters(), strict=True)]
+    reads, statements, node_cpu, server_cpu = rates
 
     assert all(node.poll() is None for node in nodes), "a node has exited"
     assert not (site.home / "alerted").exists(), "an idle job has raised an alert"
     memory = resident_megabytes(nodes[0])
     listing = min(listing_seconds(site, simba, jobs) for _ in range(3))
     return [
+        f"{reads * 60:,.0f}",
         f"{statements:.0f}",
         f"{node_cpu:.2%}",
         f"{server_cpu:.2%}",
@@ -102,6 +107,7 @@ def main() -> None:
     parser.add_argument("simba", type=Path)
     parser.add_argument("store", nargs="?", choices=STORES, help="the default is the first three")
     parser.add_argument("--jobs", type=int, nargs="+", default=[2_000, 10_000])
+    parser.add_argument("--nodes", type=int, nargs="+", default=[3])
     parser.add_argument("--beside", type=Path, help="another program, measured with the fewest jobs")
     parser.add_argument("--seconds", type=int, default=300, help="alerts read each job once in 300")
     args = parser.parse_args()
@@ -113,10 +119,10 @@ def main() -> None:
 
     print(HEAD)
     for store in [args.store] if args.store else list(STORES)[:3]:
-        for simba, jobs in trials:
+        for (simba, jobs), nodes in itertools.product(trials, args.nodes):
             with ExitStack() as cleanup:
-                cells = measure(JobSite(cleanup), store, simba.resolve(), jobs, args.seconds)
-            print("|", " | ".join([store, str(simba), f"{jobs:,}", *cells]), "|", flush=True)
+                cells = measure(JobSite(cleanup), store, simba.resolve(), jobs, nodes - 1, args.seconds)
+            print("|", " | ".join([store, str(simba), f"{jobs:,}", str(nodes), *cells]), "|", flush=True)
 
 
 if __name__ == "__main__":

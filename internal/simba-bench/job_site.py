@@ -92,6 +92,10 @@ class Postgres:
     def statements(self) -> int:
         return int(self.ask("select sum(calls) from pg_stat_statements"))
 
+    def reads(self) -> int:
+        """Pages, each time that one is used."""
+        return int(self.ask("select sum(shared_blks_hit + shared_blks_read) from pg_stat_statements"))
+
 
 class Redis:
     def __init__(self, site: JobSite) -> None:
@@ -106,6 +110,11 @@ class Redis:
     def statements(self) -> int:
         stats = self.site.output("redis-cli", "-p", self.site.port, "info", "commandstats")
         return sum(map(int, re.findall(r"cmdstat_eval\w*:calls=(\d+)", stats)))
+
+    def reads(self) -> int:
+        """Commands, also those of scripts."""
+        stats = self.site.output("redis-cli", "-p", self.site.port, "info", "commandstats")
+        return sum(map(int, re.findall(r":calls=(\d+)", stats)))
 
 
 class MariaDb:
@@ -125,6 +134,10 @@ class MariaDb:
 
     def statements(self) -> int:
         return int(self.ask("show global status like 'Questions'").split()[1])
+
+    def reads(self) -> int:
+        """Pages, each time that one is used."""
+        return int(self.ask("show global status like 'Innodb_buffer_pool_read_requests'").split()[1])
 
 
 class Etcd:
@@ -151,6 +164,11 @@ class Etcd:
         counts = re.findall(r'^grpc_server_started_total\{.*"unary"\} (\S+)$', metrics, re.MULTILINE)
         return int(sum(map(float, counts)))
 
+    def reads(self) -> int:
+        """Keys and ranges, also those that a transaction compares."""
+        metrics = self.site.ask_server(b"GET /metrics HTTP/1.0\r\n\r\n")
+        return int(float(re.findall(r"^etcd_mvcc_range_total (\S+)$", metrics, re.MULTILINE)[0]))
+
 
 class ZooKeeper:
     def __init__(self, site: JobSite) -> None:
@@ -173,6 +191,10 @@ class ZooKeeper:
     def statements(self) -> int:
         """Only the writes. The server counts each name of a batched read as a request."""
         return int(re.findall(r"Zxid: 0x(\w+)", self.site.ask_server(b"srvr"))[0], 16)
+
+    def reads(self) -> int:
+        """Requests."""
+        return int(re.findall(r"Received: (\d+)", self.site.ask_server(b"srvr"))[0])
 
 
 STORES: dict[str, type[Postgres | Redis | MariaDb | Etcd | ZooKeeper]] = {

@@ -3,9 +3,9 @@
 use crate::{
     AcquireReport, ClaimRequest, Claimed, Claims, ConnectionUse, Effect, Examination, Failure, FailureKind,
     FencingToken, Forced, ForgetQuery, Forgotten, Grant, HintSink, Identity, KeepAlive, LeaseName,
-    LeaseQuery, Listing, MissingObjects, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage,
-    RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Schema, SchemaFindings, SchemaState, SessionId,
-    StoreId, Turnstile, Version,
+    LeaseQuery, Listing, MissingObjects, Opened, Owner, Owners, PlannedInstant, Profile, RecordKind,
+    RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Schema, SchemaFindings, SchemaState,
+    SessionId, StoreId, Turnstile, Version,
 };
 use alloc::sync::Arc;
 use core::{fmt, future::Future, time::Duration};
@@ -117,6 +117,24 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         claims: &[LeaseName],
         limit: Duration,
     ) -> impl Future<Output = Result<AcquireReport, Failure>> + Send;
+
+    /// Returns the owners of those `names` that have one (C21). Simba passes one name, or up to the store's
+    /// [`read_batch`](Profile::read_batch), and no keyed lock. Called only if the profile has
+    /// [`reads_owners_from`](Profile::reads_owners_from). Needs no session.
+    ///
+    /// When in doubt, leave a name out. The client then tries to acquire it.
+    ///
+    /// # Errors
+    /// A [`Failure`], after which the client tries to acquire the names. The default implementation fails.
+    fn owners_of(
+        &self,
+        names: &[LeaseName],
+        limit: Duration,
+    ) -> impl Future<Output = Result<Owners, Failure>> + Send {
+        let _unused = (names, limit);
+        let text = "this store's backend cannot read owners; its author can implement Backend::owners_of";
+        core::future::ready(Err(unsupported(text)))
+    }
 
     /// Takes a session out of the queues of `names`. If it was its turn, the store notifies the next waiter.
     ///

@@ -23,6 +23,7 @@ macro_rules! with_calls {
                 once: &$a [$crate::LeaseName],
                 claims: &$a [$crate::LeaseName]
             ) -> $crate::AcquireReport;
+            owners_of(names: &$a [$crate::LeaseName]) -> $crate::Owners;
             leave_queues(session: $crate::SessionId, names: &$a [$crate::LeaseName]) -> ();
             release(session: $crate::SessionId, grants: &$a [$crate::Grant]) -> $crate::ReleaseReport;
             close(session: $crate::SessionId) -> ();

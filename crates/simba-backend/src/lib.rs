@@ -70,6 +70,9 @@
 //!   step.
 //! * **C20 batched reads.** A read of many claims or records returns for each name what a single read would
 //!   have returned at some instant during the call. The instants may differ.
+//! * **C21 owners.** A store may report the [owners](Ownership) of leases. It reads a lease's term and its
+//!   session's version as of one instant, so the session still owns the lease while it lives and has that
+//!   version. It leaves out a lease that is free, or whose owner has expired.
 //!
 //! If several servers keep the sessions, the rules in [`renewal`] turn their answers into a promise that
 //! keeps clause C1.
@@ -101,6 +104,7 @@ mod latency;
 mod ledger;
 mod listing;
 mod name;
+mod ownership;
 mod profile;
 mod record;
 pub mod renewal;
@@ -127,6 +131,7 @@ pub use latency::Latency;
 pub use ledger::{Claim, ClaimRequest, Claimed, Claims, PlannedInstant, Repeat};
 pub use listing::{LeaseQuery, Listing};
 pub use name::{LeaseName, MAX_NAME, NameError, Namespace, NodeLabel};
+pub use ownership::{Owners, Ownership};
 pub use profile::Profile;
 pub use record::{Record, RecordError, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite};
 pub use reply::{

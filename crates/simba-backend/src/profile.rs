@@ -76,6 +76,9 @@ pub struct Profile {
     pub max_renew_interval: Option<Duration>,
     /// The backend keeps connections open between calls, and can [close them](crate::Backend::disconnect).
     pub keeps_connections: bool,
+    /// A client with at least this many standbys [reads their owners](crate::Backend::owners_of) instead of
+    /// repeating their attempts (C21). With `None` it never does.
+    pub reads_owners_from: Option<usize>,
 }
 
 impl Profile {
@@ -83,5 +86,12 @@ impl Profile {
     #[must_use]
     pub const fn batching_reads(self, names: usize) -> Self {
         Self { read_batch: NonZeroUsize::new(names), ..self }
+    }
+
+    /// Sets [`reads_owners_from`](Self::reads_owners_from) to 16. Attempts for fewer names cost little more
+    /// than the read, and save a round trip when a lease is free.
+    #[must_use]
+    pub const fn reading_owners(self) -> Self {
+        Self { reads_owners_from: Some(16), ..self }
     }
 }

@@ -1,7 +1,7 @@
 //! Test kits: one for authors of a backend, and one for owners of a resource that leases protect.
 //!
 //! # A backend
-//! [`backend`] is the conformance suite. It has a named test case for each promise of the clauses C1 to C18
+//! [`backend`] is the conformance suite. It has a named test case for each promise of the clauses C1 to C21
 //! in `simba-backend`. Run it from a test file of your own with `harness = false`:
 //!
 //! ```no_run

@@ -8,6 +8,7 @@
 //!   unfinished.
 //! * No two nodes believe to own the same name, whatever failed before.
 
+use simba_backend::Ownership;
 use simba_core::{ElectionView, Role, SessionStatus};
 
 use crate::{
@@ -37,6 +38,8 @@ impl World {
                     | Event::Hint { .. }
                     | Event::Called { .. }
                     | Event::Admission { .. }
+                    | Event::ReadOwners(_)
+                    | Event::Owners(_)
                     | Event::Leave { .. }
                     | Event::WorkExit { .. }
                     | Event::Refuse { .. }
@@ -47,7 +50,7 @@ impl World {
     }
 
     /// Lease, three renewals, jitter and spread, on the slowest clock; twice the lease more if a node stays
-    /// broken that renews without hearing of it.
+    /// broken that renews without hearing of it. A standby that was misled needs its next full attempt.
     fn recovery_bound(&self) -> u64 {
         let options = &self.options;
         let spread = (options.spread_us * 1_000).min(options.renew());
@@ -56,7 +59,9 @@ impl World {
         // Drift allowed for at most a tenth; the broken regimes have slower clocks.
         // Sessions of several servers last some ticks longer, and a client may look for a server first.
         let servers = if options.servers > 0 { options.lease() + 8 * options.tick_ms * 1_000_000 } else { 0 };
-        let once = once + servers + self.last_stall();
+        let misled =
+            if options.misleads_standbys() { crate::nanos(Ownership::REPLACES_ATTEMPTS_FOR) } else { 0 };
+        let once = once + servers + misled + self.last_stall();
         let deaf = deaf + servers;
         let slow = once + deaf + (once + deaf) * 6 / 10;
         slow + self.set_back + 2_000_000_000

@@ -235,6 +235,24 @@ impl Oracle {
         }
     }
 
+    pub(crate) fn inquires(&mut self, node: usize, inquiry: &simba_core::Inquiry, number: u64) {
+        let Some(watch) = &mut self.nodes[node] else { return };
+        let judged = watch.ledger.inquires(inquiry, number);
+        if self.is_full() {
+            self.judge(judged);
+        }
+    }
+
+    pub(crate) fn owners_read(&mut self, node: usize, read: &crate::world::OwnersRead) {
+        let Some(watch) = &mut self.nodes[node] else { return };
+        let changed = watch.ledger.owners_read(read.number, read.terms.as_deref());
+
+        let is_unread = |name: &usize| !read.inquiry.names().contains(&self.names[*name]);
+        if !read.owners.is_empty() && changed.iter().any(is_unread) {
+            self.reach.hit(Point::ChangeBehindAnotherName);
+        }
+    }
+
     pub(crate) fn work_exited(&mut self, node: usize, term: TermId) {
         self.exclusive.guard(node, term, None);
         if let Some(watch) = &mut self.nodes[node] {

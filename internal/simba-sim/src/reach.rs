@@ -49,6 +49,12 @@ reach! {
     TurnDeclined,
     /// The candidate of a contended lock waited at the turnstile.
     TurnstileEntered,
+    /// A standby read the owner of one name in place of several.
+    NameStoodForOthers,
+    /// A lease was free or had another term when a standby read another name of its owner.
+    ChangeBehindAnotherName,
+    /// A read of owners had a wrong reply.
+    WrongOwners,
     /// Several calls of an engine went out as one, and each got its answer.
     JointCall,
     /// A late answer came after the driver had reported a failure.

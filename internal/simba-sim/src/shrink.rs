@@ -56,7 +56,8 @@ fn smaller(options: &Options, violation: &Violation) -> Vec<Options> {
     offer(&|o| o.nodes = (o.nodes - 1).max(1));
     offer(&|o| o.names = (o.names - 1).max(1));
 
-    let simple: [&dyn Fn(&mut Options); 27] = [
+    let simple: [&dyn Fn(&mut Options); 28] = [
+        &|o| o.inquiries = 0,
         &|o| o.queues = 0,
         &|o| o.progress_ms = 0,
         &|o| o.broken = 0,

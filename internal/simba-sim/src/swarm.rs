@@ -133,6 +133,8 @@ options! {
     progress_ms,
     /// Steps of a thousand after which work hangs for a while. At 1,000 it hangs on every node.
     hangs,
+    /// Whether standbys read owners: 0 no, 1 yes, 2 yes, and some replies are wrong.
+    inquiries,
 }
 
 /// What the store is made of.
@@ -241,7 +243,8 @@ impl Options {
                     1 => drawn.clone().on_etcd(&mut rng),
                     _ => {
                         let drawn = drawn.with_silences(&mut rng).with_locks(&mut rng);
-                        return Self { queues: rng.below(2), ..drawn }.with_progress(&mut rng);
+                        let drawn = Self { queues: rng.below(2), ..drawn }.with_progress(&mut rng);
+                        return Self { inquiries: rng.pick(&[0, 0, 0, 0, 0, 1, 1, 2]), ..drawn };
                     }
                 };
                 return if other.is_sound() { other } else { drawn };
@@ -419,7 +422,15 @@ impl Options {
         profile.blocks_releases = self.kind() == Kind::Alone;
         profile.keeps_queues = self.queues > 0 && self.kind() == Kind::Alone;
         profile.broadcast = profile.keeps_queues || self.hints_lost < 1_000;
-        profile
+        profile.reads_owners_from = (self.inquiries > 0 && self.kind() == Kind::Alone).then_some(1);
+        profile.batching_reads(3)
+    }
+
+    /// Whether a standby may miss a release until its next full attempt: a reply was wrong, or the store has
+    /// lost a lease without raising its owner's version.
+    pub(crate) fn misleads_standbys(&self) -> bool {
+        let loses_leases = matches!(self.regime(), Regime::LostWrites | Regime::Evicts);
+        self.inquiries > 1 || (self.inquiries > 0 && loses_leases)
     }
 
     pub(crate) const fn kind(&self) -> Kind {

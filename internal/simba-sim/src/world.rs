@@ -22,6 +22,7 @@ mod chaos;
 mod driver;
 mod etcd;
 mod group;
+mod inquiry;
 mod net;
 pub(crate) mod node;
 mod operator;
@@ -31,6 +32,7 @@ mod work;
 mod zookeeper;
 
 pub(crate) use group::Member;
+pub(crate) use inquiry::OwnersRead;
 use node::{Input, Node};
 pub(crate) use schedule::Runner;
 
@@ -148,6 +150,10 @@ pub(crate) enum Event {
         election: simba_core::ElectionId,
         visit: simba_core::Visit,
     },
+    /// A read of owners reaches the store.
+    ReadOwners(Box<OwnersRead>),
+    /// Its reply reaches the node, or its time limit passes.
+    Owners(Box<OwnersRead>),
     /// A node that no longer waits leaves the queue.
     Leave {
         session: SessionId,
@@ -443,6 +449,12 @@ impl World {
                     self.turn(node, Input::Admission(election, visit));
                 }
             }
+            Event::ReadOwners(read) => self.read_owners(read),
+            Event::Owners(read) => {
+                if self.nodes[read.node].boot == read.boot {
+                    self.turn(read.node, Input::Owners(read));
+                }
+            }
             Event::Leave { session, name } => {
                 let (_, now) = self.store.now(self.at);
                 self.store.store.leave_queues(now, session, &[name]);
@@ -496,6 +508,7 @@ impl World {
             | Event::Step { node, .. }
             | Event::Lock { node, .. }
             | Event::Application { node } => *node,
+            Event::Owners(read) => read.node,
             Event::Schedule { node, happening, .. } if happening.is_at_the_node() => *node,
             Event::Group { node, happening, .. } if happening.is_at_the_node() => *node,
             Event::Ensemble(happening) => match happening.node() {

@@ -136,7 +136,15 @@ fn main() -> ExitCode {
             if rest.first().is_some_and(|word| {
                 matches!(
                     word.as_str(),
-                    "client" | "jobs" | "sets" | "months" | "rounds" | "failing-stops" | "outcomes" | "record" | "conversion"
+                    "client"
+                        | "jobs"
+                        | "sets"
+                        | "months"
+                        | "rounds"
+                        | "failing-stops"
+                        | "outcomes"
+                        | "record"
+                        | "conversion"
                 )
             }) =>
         {

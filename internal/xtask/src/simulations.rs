@@ -13,7 +13,8 @@ pub(crate) fn engine(report: &mut Report, args: &[String]) {
 
 /// The simulations of the real client, and of a job's record, that these arguments of the test programs select.
 pub(crate) fn client(selection: &[&str]) -> Command {
-    let mut command = cargo(&["test", "--quiet", "--profile=sim", "-p", "simba-sim", "--test=client", "--test=record"]);
+    let mut command =
+        cargo(&["test", "--quiet", "--profile=sim", "-p", "simba-sim", "--test=client", "--test=record"]);
     command.args(["--", "--include-ignored", "--nocapture"]).args(selection);
     command
 }

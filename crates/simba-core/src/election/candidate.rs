@@ -73,6 +73,7 @@ impl Engine {
         if self.is_quarantined() {
             return self.postpone_attempts();
         }
+        self.send_inquiries(session);
 
         while self.elections.next_retry().is_some_and(|at| at <= self.now) {
             let room = self.room_for_attempts().min(max_batch(&self.profile));

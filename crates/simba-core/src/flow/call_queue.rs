@@ -35,6 +35,8 @@ const TOLERATED_DELAY: Duration = Duration::from_millis(10);
 pub enum Kind {
     /// Leaves the queues of leases.
     Leave,
+    /// Reads the owners of leases, for standbys.
+    ReadOwners,
     /// Claims a run, or writes a count.
     Claim,
     /// Reads the last claim, or a count.

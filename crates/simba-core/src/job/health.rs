@@ -164,7 +164,8 @@ impl<E: Expression> Job<E> {
 
         // A delay that has ended in a pause begins again.
         let delayed = self.next_at.zip(self.plan.when.delay());
-        let delayed = delayed.map(|(end, delay)| if end <= skipped_until { skipped_until.plus(delay) } else { end });
+        let delayed =
+            delayed.map(|(end, delay)| if end <= skipped_until { skipped_until.plus(delay) } else { end });
 
         let times = [self.open.first(), unentered.first(), delayed, self.health.held_since];
         let started = runs().filter(|run| !run.is_moot).map(|run| run.scheduled);

@@ -46,7 +46,8 @@ impl<E: Expression> Job<E> {
     #[must_use]
     pub fn owed_list(&self) -> OwedList {
         let is_superseded = |cut: &PlannedInstant| self.plan.options.latest_only && *cut <= self.superseded;
-        let mut list = OwedList { cut_until: self.cut.filter(|cut| !is_superseded(cut)), ..OwedList::default() };
+        let mut list =
+            OwedList { cut_until: self.cut.filter(|cut| !is_superseded(cut)), ..OwedList::default() };
         let mut times = BTreeMap::new();
 
         for (time, debt) in newest(&self.listed(ALWAYS..=NEVER), &mut list.cut_until) {
@@ -55,13 +56,17 @@ impl<E: Expression> Job<E> {
         for (time, ()) in newest(&self.open, &mut list.cut_until) {
             times.insert(time, (OwedTime::due(time), false));
         }
-        for run in self.restart.iter().chain(&self.run).filter(|run| run.kind == Kind::Scheduled && !run.is_moot) {
+        for run in
+            self.restart.iter().chain(&self.run).filter(|run| run.kind == Kind::Scheduled && !run.is_moot)
+        {
             let outcome = Some(RunOutcome::Interrupted);
             let time = OwedTime { outcome, is_uncertain: run.is_uncertain, ..OwedTime::due(run.scheduled) };
             times.insert(run.scheduled, (time, false));
         }
 
-        for attempt in self.entries().iter().rev().filter(|entry| entry.is_attempt() && entry.kind != Kind::Trigger) {
+        for attempt in
+            self.entries().iter().rev().filter(|entry| entry.is_attempt() && entry.kind != Kind::Trigger)
+        {
             let Some((time, is_cleared)) = times.get_mut(&attempt.scheduled) else { continue };
             time.started = attempt.started;
             time.is_manual = attempt.kind != Kind::Scheduled;

@@ -1,11 +1,14 @@
 //! The state of [waiting](crate::waiting) candidates and of their visits to a
 //! [turnstile](crate::waiting::turnstile).
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    vec::Vec,
+};
 use core::time::Duration;
-use simba_backend::{Admission, FencingToken, LeaseName, SessionId};
+use simba_backend::{Admission, FencingToken, LeaseName, SessionId, Version};
 
-use crate::{election::ElectionId, time::Instant};
+use crate::{election::ElectionId, time::Instant, waiting::inquiry::Inquiry};
 
 /// How long a lock counts as contended after this client has encountered another one there. It bridges the
 /// gap between the requests of a busy service, and soon spares a quiet lock the turnstile.
@@ -58,6 +61,9 @@ pub enum WaitAction {
         /// The election.
         election: ElectionId,
     },
+    /// Call [`Backend::owners_of`](simba_backend::Backend::owners_of) with a limit of one renew interval, and
+    /// report to [`Engine::handle_owners`](crate::Engine::handle_owners).
+    ReadOwners(Inquiry),
     /// Call [`Backend::redial`](simba_backend::Backend::redial).
     Redial,
 }
@@ -109,6 +115,8 @@ pub(crate) struct Waiting {
     pub(crate) last_attempt: Option<Instant>,
     /// When candidates try that have heard of a release.
     pub(crate) hinted_at: Option<Instant>,
+    /// The candidates whose retry at this instant may become an inquiry. Some have another retry by now.
+    pub(crate) inquiries: BTreeMap<Instant, Vec<u32>>,
 }
 
 #[derive(Debug, Default)]
@@ -142,7 +150,14 @@ pub(crate) struct ForeignTerm {
     pub(crate) since: Instant,
     /// When the candidate first found it over, and the lease reserved.
     pub(crate) stalled: Option<Instant>,
+    /// When the last refusal came.
+    pub(crate) refused_at: Instant,
+    /// Its owner, if an inquiry since then has found the term.
+    pub(crate) owner: Option<OwnerVersion>,
 }
+
+/// A session, and a version at which it had a lease.
+pub(crate) type OwnerVersion = (SessionId, Version);
 
 /// The outcome of [`WaitAction::EnterTurnstile`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,6 +10,7 @@ mod flow;
 mod groups;
 mod handover;
 mod history;
+mod inquiries;
 mod placement;
 mod progress;
 mod quarantine;

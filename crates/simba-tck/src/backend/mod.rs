@@ -9,6 +9,7 @@ mod keyed;
 mod leases;
 mod ledger;
 mod observed;
+mod owners;
 mod people;
 mod queues;
 mod races;
@@ -128,6 +129,7 @@ fn cases() -> Vec<Case> {
         queues::cases(),
         keyed::cases(),
         records::cases(),
+        owners::cases(),
     ]
     .into_iter()
     .flatten()

@@ -1,9 +1,10 @@
-//! Executes the engine's actions for waiting candidates: the watch, the store's queues and its turnstile.
+//! Executes the engine's actions for waiting candidates: the watch, the store's queues, its turnstile and
+//! the reads of owners.
 
 use foldhash::HashMap;
 use simba_backend::{Admission, DynBackend, LeaseName, SessionId, Turnstile};
 use simba_core::{
-    ElectionId, Visit, WaitAction,
+    ElectionId, Inquiry, Visit, WaitAction,
     call_queue::{CallQueue, End, Kind},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -59,6 +60,13 @@ impl Waits {
                     tokio::spawn(visit(Arc::clone(shared), turnstile, (election, name), wait, over));
                 }
                 WaitAction::LeaveTurnstile { election } => drop(self.visits.remove(&election)),
+                WaitAction::ReadOwners(inquiry) => {
+                    let shared = Arc::clone(shared);
+                    calls.add(
+                        Kind::ReadOwners,
+                        Box::new(move |access| Box::pin(read_owners(shared, access, inquiry))),
+                    );
+                }
                 WaitAction::Redial => {
                     let backend = Arc::clone(&self.backend);
                     let limit = shared.timing.renew();
@@ -96,6 +104,16 @@ async fn leave_queues(shared: Arc<Shared>, access: Access, session: SessionId, n
     let left = bounded(limit, async { access?.0.leave_queues(session, &names, limit).await }).await;
     shared.with_engine(|engine, now| names.iter().for_each(|name| engine.handle_left_queue(now, name)));
     End::of(&left)
+}
+
+/// After a failure the candidates make an attempt, which reports whatever is wrong with the store.
+async fn read_owners(shared: Arc<Shared>, access: Access, inquiry: Inquiry) -> End {
+    let limit = shared.timing.renew();
+    let owners = bounded(limit, async { access?.0.owners_of(&inquiry.names(), limit).await }).await;
+    let end = End::of(&owners);
+
+    shared.with_engine(|engine, now| engine.handle_owners(now, &inquiry, &owners.unwrap_or_default()));
+    end
 }
 
 async fn visit(

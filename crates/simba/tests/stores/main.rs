@@ -38,6 +38,7 @@ mod release;
 mod repair;
 mod round_trips;
 mod schedule;
+mod standbys;
 mod suite;
 mod witness;
 

@@ -3,8 +3,8 @@
 use super::millis;
 use simba::backend::{
     AcquireReport, Backend, ClaimRequest, Claimed, Claims, Effect, Failure, FailureKind, FencingToken, Grant,
-    HintSink, KeepAlive, LeaseName, LeaseQuery, Listing, Opened, Owner, PlannedInstant, Profile, RecordKind,
-    RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, SessionId, Version,
+    HintSink, KeepAlive, LeaseName, LeaseQuery, Listing, Opened, Owner, Owners, PlannedInstant, Profile,
+    RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, SessionId, Version,
 };
 use simba::memory::MemoryBackend;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -211,6 +211,10 @@ impl Backend for FaultStore {
         limit: Duration,
     ) -> Result<AcquireReport, Failure> {
         self.through(self.inner.acquire(session, names, names, &[], limit)).await
+    }
+    async fn owners_of(&self, names: &[LeaseName], limit: Duration) -> Result<Owners, Failure> {
+        self.check_batch(names)?;
+        self.through(self.inner.owners_of(names, limit)).await
     }
     async fn release(
         &self,

@@ -14,8 +14,8 @@ use std::{
 use simba_backend::{
     AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, Effect, Exactly, Examination, Failure,
     FailureKind, FencingToken, Forced, Grant, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery, Listing,
-    Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite,
-    ReleaseReport, Schema, SessionId, StoreId, Version,
+    Opened, Owner, Owners, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion,
+    RecordWrite, ReleaseReport, Schema, SessionId, StoreId, Version,
 };
 use simba_connect::{
     Connector, Deadline, NameGuard, NameOrder, Pool, Retries, Retry, Stays, after_password, again_if_cut,
@@ -31,7 +31,7 @@ use crate::{
     failure::{Fault, timed_out},
     identity, keep_alive, keyed,
     layout::lease_of,
-    lease, ledger,
+    lease, ledger, owners,
     queue::{AcquireMode, pass_first},
     rpc::Client,
     session, versioned, watch,
@@ -179,7 +179,7 @@ impl EtcdBackend {
 impl Backend for EtcdBackend {
     fn profile(&self) -> Profile {
         // Tokens are not consecutive, because they are revisions of the whole cluster.
-        let mut profile = Profile::default().batching_reads(READ_BATCH);
+        let mut profile = Profile::default().batching_reads(READ_BATCH).reading_owners();
         profile.broadcast = self.config().broadcast;
         profile.keeps_queues = self.config().broadcast;
         // Each keep-alive looks at eight leases, so only an owner of few sees them at once.
@@ -247,6 +247,10 @@ impl Backend for EtcdBackend {
             AcquireMode::Tries(HashMap::new())
         };
         self.acquire_as(session, names, mode, limit).await.map(AcquireReport::from)
+    }
+
+    async fn owners_of(&self, names: &[LeaseName], limit: Duration) -> Result<Owners, Failure> {
+        self.repeatable(limit, |client| owners::owners_of(&self.0.context, client, names)).await
     }
 
     async fn leave_queues(

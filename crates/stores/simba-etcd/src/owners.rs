@@ -7,16 +7,16 @@ use std::{
     time::Duration,
 };
 
-use simba_backend::Owner;
+use simba_backend::{LeaseName, Owner, Owners, Ownership};
 use tokio::task::JoinSet;
 use tonic::Status;
 
 use crate::{
-    context::Context,
-    failure::is_over,
-    layout::CHUNK,
-    records::SessionRecord,
-    rpc::{Client, KeyValue, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, get, read_at},
+    context::{Context, Seen},
+    failure::{Fault, is_over},
+    layout::{CHUNK, session_of},
+    records::{LastTerm, SessionRecord},
+    rpc::{Client, KeyValue, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, get, get_all, read_at},
 };
 
 /// A session, or the guard that it has left.
@@ -63,6 +63,42 @@ pub(crate) async fn owners(
         found.insert(session, OwnerSession { owner, left, granted });
     }
     Ok(found)
+}
+
+/// Reads the last terms of `names`, and then the counters of their sessions.
+pub(crate) async fn owners_of(
+    context: &Context,
+    mut client: Client,
+    names: &[LeaseName],
+) -> Result<Owners, Fault> {
+    let records = client.txn(names.iter().map(|name| get(&context.layout.record(name))).collect()).await?;
+    let revision = records.header.as_ref().ok_or("a response has no header")?.revision;
+
+    let mut terms = Vec::new();
+    for (index, name) in names.iter().enumerate() {
+        let last = read_at(&records.responses, index).first().map(LastTerm::read).transpose()?;
+        terms.extend(last.and_then(|last| Some((name, last.token, last.owner?))));
+    }
+
+    let sessions: BTreeSet<i64> = terms.iter().map(|&(.., session)| session).collect();
+    let times = living(context, &mut client, &sessions).await?;
+    let counters =
+        client.txn(times.keys().map(|&id| get_all(&context.layout.counters(id))).collect()).await?;
+
+    let mut unchanged = BTreeMap::new();
+    for (index, (&session, time)) in times.iter().enumerate() {
+        // A version from after the first read may not include those terms.
+        let seen = Seen::new(revision, read_at(&counters.responses, index));
+        if seen.change.is_some_and(|(_, written)| written <= revision) {
+            unchanged.insert(session, (seen.version, time.at_most()));
+        }
+    }
+
+    let ownership = |(name, token, session): (&LeaseName, _, i64)| {
+        let &(version, remaining) = unchanged.get(&session)?;
+        Some((name.clone(), Ownership::new(token, session_of(session), version, remaining)))
+    };
+    Ok(terms.into_iter().filter_map(ownership).collect())
 }
 
 async fn living(

@@ -14,7 +14,7 @@ use std::{
 
 use simba_backend::{
     AcquireReport, Backend, ClaimRequest, Claimed, Claims, Examination, Failure, FencingToken, Finding,
-    Forced, Grant, Hint, HintSink, KeepAlive, LeaseName, LeaseQuery, Level, Listing, Opened, Owner,
+    Forced, Grant, Hint, HintSink, KeepAlive, LeaseName, LeaseQuery, Level, Listing, Opened, Owner, Owners,
     PlannedInstant, Profile, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, SessionId,
     Survives, TokenPromise, Version,
 };
@@ -96,7 +96,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Backend for MemoryBackend {
     fn profile(&self) -> Profile {
-        let mut profile = Profile::default().batching_reads(1_000);
+        let mut profile = Profile::default().batching_reads(1_000).reading_owners();
         profile.broadcast = true;
         profile.consecutive_tokens = true;
         profile.sees_foreign_changes = true;
@@ -131,6 +131,10 @@ impl Backend for MemoryBackend {
     ) -> Result<AcquireReport, Failure> {
         let waits = |name: &LeaseName| !once.contains(name);
         Ok(self.with_store(|store, now| store.acquire_or_queue(now, session, names, waits)).into())
+    }
+
+    async fn owners_of(&self, names: &[LeaseName], _limit: Duration) -> Result<Owners, Failure> {
+        Ok(self.with_store(|store, now| store.owners_of(now, names)))
     }
 
     async fn leave_queues(

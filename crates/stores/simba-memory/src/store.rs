@@ -12,8 +12,9 @@ use std::{
 
 use simba_backend::{
     Acquired, Claim, ClaimRequest, Claimed, FencingToken, Forced, Grant, Held, HeldRecord, InspectQuery,
-    Inspection, KeepAlive, LeaseName, LeaseRecord, Opened, Outcome, Owned, Owner, PlannedInstant, RecordKind,
-    RecordVersion, ReleaseReport, Released, Repeat, SessionId, Turn, Version, VersionStep,
+    Inspection, KeepAlive, LeaseName, LeaseRecord, Opened, Outcome, Owned, Owner, Owners, Ownership,
+    PlannedInstant, RecordKind, RecordVersion, ReleaseReport, Released, Repeat, SessionId, Turn, Version,
+    VersionStep,
 };
 
 use crate::{listing::in_range, queue::Queues, records::Records};
@@ -211,6 +212,23 @@ impl Store {
             token: Some(token),
             remaining: record.map(|r| r.remaining(now)),
         }
+    }
+
+    /// The owners of those `names` that have one. After the clock has gone back, only an acquire shortens
+    /// their sessions, so it leaves out those that would live too long.
+    #[must_use]
+    pub fn owners_of(&self, now: u64, names: &[LeaseName]) -> Owners {
+        let ownership = |name: &LeaseName| {
+            let lease = self.leases.get(name)?;
+            let session = lease.session?;
+            let owner = self.sessions.get(&session)?;
+
+            let left = between(now, owner.expires_at);
+            let found = Ownership::new(lease.token, session, owner.version, left);
+            (!left.is_zero() && left <= owner.lease).then(|| (name.clone(), found))
+        };
+
+        names.iter().filter_map(ownership).collect()
     }
 
     /// Frees the leases that the session still owns with these tokens.

@@ -13,9 +13,9 @@ use redis::{FromRedisValue, InfoDict, ToRedisArgs, Value};
 use simba_backend::{
     AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, ConnectionUse, Effect, Examination,
     Failure, FailureKind, FencingToken, Finding, Forced, ForgetQuery, Forgotten, Grant, HintSink, Identity,
-    IdentityState, InspectQuery, KeepAlive, LeaseName, LeaseQuery, Listing, Opened, Owner, PlannedInstant,
-    Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport, Repeat,
-    RestartWait, Schema, SessionId, StoreId, Version,
+    IdentityState, InspectQuery, KeepAlive, LeaseName, LeaseQuery, Listing, Opened, Owner, Owners,
+    PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite, ReleaseReport,
+    Repeat, RestartWait, Schema, SessionId, StoreId, Version,
 };
 use simba_connect::{
     Deadline, Link, Need, Pool, Stays, after_password, again_if_cut, lease_micros, new_session_id,
@@ -165,7 +165,7 @@ fn texts(names: &[LeaseName]) -> Vec<&str> {
 
 impl Backend for RedisBackend {
     fn profile(&self) -> Profile {
-        let mut profile = Profile::default().batching_reads(READ_BATCH);
+        let mut profile = Profile::default().batching_reads(READ_BATCH).reading_owners();
         profile.broadcast = self.0.config.broadcast;
         profile.keeps_queues = self.0.config.broadcast;
         profile.acquires_behind_releases = self.0.config.broadcast;
@@ -290,6 +290,12 @@ impl Backend for RedisBackend {
         let parse = |claim: Vec<String>| claim.first().map(|_| replies::claim(&claim)).transpose().ok();
         let read = claims.iter().zip(found).filter_map(|(name, claim)| Some((name.clone(), parse(claim?)?)));
         Ok(AcquireReport::with_read(self.acquired(answer)?, read))
+    }
+
+    async fn owners_of(&self, names: &[LeaseName], limit: Duration) -> Result<Owners, Failure> {
+        let answer: Vec<Vec<String>> =
+            self.repeatable(&self.0.scripts.owners_of, texts(names), limit).await?;
+        self.parsed(answer.iter().map(|owner| replies::ownership(owner)).collect())
     }
 
     async fn leave_queues(

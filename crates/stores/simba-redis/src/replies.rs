@@ -5,7 +5,7 @@ use std::{collections::HashSet, sync::Arc, time::Duration};
 use redis::Value;
 use simba_backend::{
     Acquired, Claim, Claimed, FencingToken, Grant, Held, KeepAlive, LeaseName, NodeLabel, Outcome, Owned,
-    Owner, PlannedInstant, Record, RecordVersion, ReleaseReport, Released, Version, VersionStep,
+    Owner, Ownership, PlannedInstant, Record, RecordVersion, ReleaseReport, Released, Version, VersionStep,
 };
 
 /// A value, or what is wrong with the reply.
@@ -34,6 +34,13 @@ pub(crate) fn owner(node: &str, host: &str, pid: &str, client: &str) -> Parsed<O
         pid: pid.parse().map_err(|_| "a process id is not a number")?,
         version: client.to_owned(),
     })
+}
+
+pub(crate) fn ownership(reply: &[String]) -> Parsed<(LeaseName, Ownership)> {
+    let [lease, granted, session, known, left] = reply else { return Err("an owner is incomplete") };
+    let session = session.parse().map_err(|_| "a session id is invalid")?;
+
+    Ok((name(lease)?, Ownership::new(token(granted)?, session, version(known)?, micros(left)?)))
 }
 
 pub(crate) fn keep_alive(reply: Option<Vec<String>>) -> Parsed<KeepAlive> {

@@ -21,6 +21,7 @@ pub(crate) struct Scripts {
     pub(crate) keep_alive: Script,
     pub(crate) acquire: Script,
     pub(crate) acquire_and_read: Script,
+    pub(crate) owners_of: Script,
     pub(crate) leave_queues: Script,
     pub(crate) release: Script,
     pub(crate) close: Script,
@@ -59,6 +60,7 @@ impl Scripts {
             acquire_and_read: keyed(&format!(
                 "{token}\n{restart}\nlocal function acquire()\n{acquire}\nend\n{and_read}"
             )),
+            owners_of: make(include_str!("scripts/owners_of.lua")),
             leave_queues: make(include_str!("scripts/leave_queues.lua")),
             release: keyed(include_str!("scripts/release.lua")),
             close: keyed(include_str!("scripts/close.lua")),

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use simba_backend::{
-    Examination, Failure, FailureKind, FencingToken, Finding, Level, NodeLabel, Owner, PlannedInstant,
-    SchemaState, Version, VersionStep,
+    Examination, Failure, FailureKind, FencingToken, Finding, Level, NodeLabel, Owner, Ownership,
+    PlannedInstant, SchemaState, Version, VersionStep,
 };
 
 /// What to do for a node that may not create or upgrade the schema.
@@ -75,6 +75,14 @@ pub(crate) fn owner(node: &str, host: &str, pid: i64, client: String) -> Arc<Own
         pid: u32::try_from(pid).unwrap_or(0),
         version: client,
     })
+}
+
+/// Takes a term's token, and its session's id in hexadecimal digits, version and microseconds left.
+pub(crate) fn ownership(granted: i64, session: &str, known: i64, left_us: i64) -> Parsed<Ownership> {
+    let id = session.parse().map_err(|_| format!("{session:?} is not a session id"))?;
+
+    // Rounded up, because the server rounds down.
+    Ok(Ownership::new(token(granted)?, id, version(known)?, micros(left_us.saturating_add(1))))
 }
 
 pub(crate) fn planned(millis: i64) -> Parsed<PlannedInstant> {

@@ -24,6 +24,7 @@
 //! | **recovery** | |
 //! | `L1`, `L3`, `L4`, `L13` | after the faults every healthy node has a session and every name one leader; no record is orphaned |
 //! | `L5`, `L6`, `L10`, `L12` | wake-ups and attempts come in time; every stop completes; no endless loop |
+//! | `L14` | a read of owners replaces an attempt only for three minutes, and only while the known term lasts |
 //! | `L7`, `L8` | without faults nobody loses a term; a connection that falls silent makes no renewal fail |
 
 pub(crate) mod effects;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use simba_backend::{FencingToken, LeaseName, Outcome, SessionId, Turn};
 use simba_core::{CallId, ElectionId, RevokeReason, Term, TermId, Ticket};
 
-use super::{Fault, Ledger};
+use super::{Fault, Ledger, inquiry::Refusal};
 use crate::nanos;
 
 /// One started election.
@@ -21,7 +21,8 @@ pub(crate) struct Election {
     /// Until when nothing may be tried, whatever the state.
     pub(crate) cool_until: u64,
     /// The last two attempts that came sooner than a candidate tries by itself.
-    early: [Option<u64>; 2],
+    pub(super) early: [Option<u64>; 2],
+    pub(super) refusal: Option<Refusal>,
     /// When it tries again, if the attempt under way is refused: it was called since.
     called: Option<u64>,
     /// The time of its last turn in a queue, which stands until an attempt has used it.
@@ -111,6 +112,7 @@ impl Ledger {
             silent: false,
             cool_until: 0,
             early: [None; 2],
+            refusal: None,
             called: None,
             turn_at: None,
             rechecks: &[],
@@ -305,6 +307,7 @@ impl Ledger {
             }
             election.state = State::Attempt(id);
             election.called = None;
+            election.refusal = None;
         }
         Ok(())
     }
@@ -365,8 +368,9 @@ impl Ledger {
     }
 
     /// A refusal is older than the call that came after its attempt.
-    fn refused_before_call(&mut self, name: usize) {
+    fn refused_before_call(&mut self, name: usize, token: Option<FencingToken>) {
         let Some(election) = &mut self.elections[name] else { return };
+        election.refusal = Some(Refusal::new(self.now, token));
         let called = election.called.take();
         self.back_to_waiting(name);
         if let Some(at) = called
@@ -412,7 +416,7 @@ impl Ledger {
                 Outcome::Won { token } => *token,
                 Outcome::Held(held) => {
                     if current && !(held.remaining.is_none() && self.reserved(name)) {
-                        self.refused_before_call(name);
+                        self.refused_before_call(name, held.token);
                         let below = held.token.is_some() && held.token < self.highest[name];
                         self.due.regressed += u32::from(below);
                         self.highest[name] = self.highest[name].max(held.token);

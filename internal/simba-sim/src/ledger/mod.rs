@@ -4,6 +4,7 @@
 //! At the end of each turn the invariants compare what was [`Due`] with what was [`Seen`].
 
 mod election;
+mod inquiry;
 mod session;
 
 use std::{collections::BTreeMap, rc::Rc, sync::Arc};

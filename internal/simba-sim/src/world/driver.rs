@@ -62,6 +62,10 @@ impl World {
                 self.oracle.follow(node, |ledger| ledger.admitted(election));
                 engine.handle_admission(now, election, visit);
             }
+            Input::Owners(read) => {
+                self.oracle.owners_read(node, &read);
+                engine.handle_owners(now, &read.inquiry, &read.owners);
+            }
             Input::WorkExited(term) => {
                 self.oracle.work_exited(node, term);
                 engine.handle_work_exited(now, term);
@@ -119,6 +123,7 @@ impl World {
             WaitAction::LeaveQueue { session, name } if self.options.profile().keeps_queues => {
                 self.leave_queue(node, session, name);
             }
+            WaitAction::ReadOwners(inquiry) => self.inquire(node, inquiry),
             // Safety may not depend on the turnstile, so its outcomes are random.
             WaitAction::EnterTurnstile { election, wait, .. } => {
                 self.oracle.reach.hit(Point::TurnstileEntered);

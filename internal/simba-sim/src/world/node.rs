@@ -6,7 +6,7 @@ use simba_backend::{Failure, Hint, Turn};
 use simba_connect::Pace;
 use simba_core::{CallId, ElectionId, Engine, Reply, Term, TermId, Visit, batch::Batches};
 
-use super::{Event, Member, Runner};
+use super::{Event, Member, OwnersRead, Runner};
 
 /// One input of the engine, as the driver hands it in.
 #[derive(Debug)]
@@ -16,6 +16,7 @@ pub(crate) enum Input {
     Hint(Hint),
     Turn(Turn),
     Admission(ElectionId, Visit),
+    Owners(Box<OwnersRead>),
     WorkExited(TermId),
     Refused(TermId),
     /// Several commands that are due together.

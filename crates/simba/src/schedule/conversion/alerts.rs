@@ -79,7 +79,8 @@ impl AlertRecord {
         }
 
         self.has_failed = self.condition == Condition::Failing && !self.is_summarized;
-        let is_open = !self.is_summarized && (self.condition != Condition::Healthy || !self.undelivered.is_empty());
+        let is_open =
+            !self.is_summarized && (self.condition != Condition::Healthy || !self.undelivered.is_empty());
         let alerts = self.undelivered.drain(..).map(|change| Delivery { change, reached: BTreeSet::new() });
         Deliveries { alerts: alerts.collect(), open: routes.iter().filter(|_| is_open).cloned().collect() }
     }
@@ -88,9 +89,12 @@ impl AlertRecord {
 impl Deliveries {
     /// How many of the alerts, from the oldest on, a route does not need.
     fn sent(&self, route: &str) -> usize {
-        let has_recovered = self.alerts.last().is_some_and(|last| last.change.condition == Condition::Healthy);
-        let has_reached_nobody = |alert: &Delivery| alert.reached.is_empty() && alert.change.condition != Condition::Healthy;
-        let is_concerned = !has_recovered || self.open.contains(route) || self.alerts.iter().any(has_reached_nobody);
+        let has_recovered =
+            self.alerts.last().is_some_and(|last| last.change.condition == Condition::Healthy);
+        let has_reached_nobody =
+            |alert: &Delivery| alert.reached.is_empty() && alert.change.condition != Condition::Healthy;
+        let is_concerned =
+            !has_recovered || self.open.contains(route) || self.alerts.iter().any(has_reached_nobody);
 
         self.alerts.iter().take_while(|alert| !is_concerned || alert.reached.contains(route)).count()
     }
@@ -99,13 +103,19 @@ impl Deliveries {
 impl Old<'_> {
     /// Call this after `fill_health`. A record that cannot be read has reported nothing.
     pub(super) fn fill_alerts(&self, job: &mut Job<When>, text: Option<&str>, routes: &[String]) {
-        let mut record: AlertRecord = text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+        let mut record: AlertRecord =
+            text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
         let deliveries = record.take_deliveries(routes);
         let outbox = &mut job.outbox;
 
         for Change { condition, run, covers_ms } in deliveries.alerts.iter().map(|alert| &alert.change) {
             let scheduled = run.as_ref().map_or(*covers_ms, |run| run.scheduled);
-            outbox.add(record.since_ms, (*condition).into(), Some(scheduled), run.as_ref().and_then(failed_attempt));
+            outbox.add(
+                record.since_ms,
+                (*condition).into(),
+                Some(scheduled),
+                run.as_ref().and_then(failed_attempt),
+            );
         }
 
         // The outbox always keeps the alert about a problem that lasts, even if every route has it.
@@ -117,7 +127,9 @@ impl Old<'_> {
         let reached = deliveries.alerts.iter().flat_map(|alert| &alert.reached);
         for name in routes.iter().chain(&deliveries.open).chain(reached) {
             let sent = (deliveries.sent(name) + usize::from(is_implied)) as u64;
-            outbox.routes.insert(name.clone(), Route { sent, sender: None, is_told: deliveries.open.contains(name) });
+            outbox
+                .routes
+                .insert(name.clone(), Route { sent, sender: None, is_told: deliveries.open.contains(name) });
         }
 
         let names_scheduled_failure = |Delivery { change, .. }: &Delivery| {

@@ -28,12 +28,15 @@ impl Old<'_> {
         health.durations = successes.filter_map(|run| run.duration).map(millis).collect();
 
         // What was missed before a success, a cancellation or a pause does not make the job overdue.
-        let is_excuse = |run: &&Run| run.outcome == RunOutcome::Ended || (run.outcome == RunOutcome::Cancelled && !run.manual);
+        let is_excuse = |run: &&Run| {
+            run.outcome == RunOutcome::Ended || (run.outcome == RunOutcome::Cancelled && !run.manual)
+        };
         let excused = history.runs.iter().find(is_excuse).map(end);
         let served = facts.served_until(self.account.calendar(), &self.account).max(excused);
         health.served = served.unwrap_or_default().min(job.cursor);
 
-        let last_end = history.runs.iter().filter(|run| run.duration.is_some() && !run.is_mark()).map(end).max();
+        let last_end =
+            history.runs.iter().filter(|run| run.duration.is_some() && !run.is_mark()).map(end).max();
         let resumed = self.record.pause.as_ref().and_then(Pause::end);
         health.idle_since = last_end.max(resumed).unwrap_or_default().min(self.now);
 
@@ -45,7 +48,8 @@ impl Old<'_> {
 
     /// The failures since the last success, newest first.
     pub(super) fn failures(&self) -> impl Iterator<Item = &Run> {
-        let recent = self.history.runs.iter().take_while(|run| run.outcome != RunOutcome::Succeeded || run.backfill);
+        let recent =
+            self.history.runs.iter().take_while(|run| run.outcome != RunOutcome::Succeeded || run.backfill);
         let is_open = |run: &&Run| match run.manual {
             true => Some(end(run)) >= self.history.last_success,
             false => self.history.failing_since.is_some_and(|since| run.scheduled >= since),
@@ -61,7 +65,8 @@ impl Old<'_> {
             runs.any(|run| run.kind == Kind::Scheduled && run.scheduled == time)
         };
         let is_excused = |run: &&Run| run.attempt == 1 && goes_on(run.scheduled);
-        let latest = self.failures().filter(|run| !run.manual && !is_excused(run)).map(|run| run.scheduled).max();
+        let latest =
+            self.failures().filter(|run| !run.manual && !is_excused(run)).map(|run| run.scheduled).max();
 
         // The entries of the failures may be gone.
         let has_lost_entries = self.failures().count() < self.history.failures as usize;

@@ -59,7 +59,9 @@ pub fn convert(
     old.fill_alerts(&mut job, side.alert, routes);
 
     // The last acts of the old nodes that the new record knows as events.
-    for (at, event) in old.handover(&job).into_iter().chain(runs::cancellation(&job, side.cancel).map(|event| (now, event))) {
+    for (at, event) in
+        old.handover(&job).into_iter().chain(runs::cancellation(&job, side.cancel).map(|event| (now, event)))
+    {
         job = step(Some(&job), at, &event).0?;
     }
     Some(job)
@@ -80,7 +82,8 @@ impl Old<'_> {
         // A leader may have claimed a run, or won the lease, without recording its plan.
         let tokens = self.history.runs.iter().map(|run| run.token).chain(plan.map(|plan| plan.token));
         let token = tokens.chain(self.record.last_claim().map(|claim| claim.token)).max();
-        let leader = plan.and_then(|plan| plan.node.clone()).unwrap_or_else(|| NodeLabel::sanitized("unknown"));
+        let leader =
+            plan.and_then(|plan| plan.node.clone()).unwrap_or_else(|| NodeLabel::sanitized("unknown"));
         let since = plan.map_or(PlannedInstant::default(), |plan| plan.since);
 
         let mut job = Job::new(Plan { when, options }, token.unwrap_or(FencingToken::FIRST), leader, since);

@@ -30,15 +30,16 @@ impl Old<'_> {
         let time = self.account.unfinished().filter(|time| !self.account.has_succeeded(*time))?;
         let run = self.history.runs.iter().find(|run| run.scheduled == time && run.is_scheduled_attempt())?;
 
-        let restarts = run.outcome == RunOutcome::Interrupted && self.history.restart_of(run, true) == Restart::Expected;
+        let restarts =
+            run.outcome == RunOutcome::Interrupted && self.history.restart_of(run, true) == Restart::Expected;
         restarts.then_some(run)
     }
 
     /// The retry that follows this attempt. One that a later term has claimed may have started, so its run
     /// counts as in progress, and the next leader interrupts it.
     fn retry(&self, run: &Run) -> Option<Retry> {
-        let is_unclaimed =
-            self.account.calendar().delay().is_some() || self.history.unclaimed_retry(self.record.last_claim()).is_some();
+        let is_unclaimed = self.account.calendar().delay().is_some()
+            || self.history.unclaimed_retry(self.record.last_claim()).is_some();
         let (due, after) = match run.pending_retry {
             Some(retry) if is_unclaimed => (retry.due, retry.after),
             // Only its leader knows the end of this delay.
@@ -47,7 +48,11 @@ impl Old<'_> {
         };
 
         let after = if after == RunOutcome::TimedOut { Outcome::TimedOut } else { Outcome::Failed };
-        Some(Retry { after, due, deadline: self.deadline(run).max(self.late_deadline(run).unwrap_or_default()) })
+        Some(Retry {
+            after,
+            due,
+            deadline: self.deadline(run).max(self.late_deadline(run).unwrap_or_default()),
+        })
     }
 
     fn deadline(&self, run: &Run) -> PlannedInstant {
@@ -57,7 +62,12 @@ impl Old<'_> {
 
     fn late_deadline(&self, run: &Run) -> Option<PlannedInstant> {
         let missed = super::options(self.history.plan.as_ref()?).missed;
-        missed.retry_deadline(self.account.calendar(), run.scheduled, start(run), run.duration.unwrap_or_default())
+        missed.retry_deadline(
+            self.account.calendar(),
+            run.scheduled,
+            start(run),
+            run.duration.unwrap_or_default(),
+        )
     }
 
     fn run(&self, job: &Job<When>, run: &Run, retry: Option<Retry>) -> job::Run<When> {
@@ -67,7 +77,8 @@ impl Old<'_> {
 
         // The ledger has no start. The run may have waited for its leader, or for the run before it.
         let elected = earlier(self.now, self.record.facts().led_for.unwrap_or_default());
-        let started = run.started.unwrap_or_else(|| self.history.runs.iter().map(end).fold(elected, Ord::max));
+        let started =
+            run.started.unwrap_or_else(|| self.history.runs.iter().map(end).fold(elected, Ord::max));
 
         job::Run {
             scheduled: run.scheduled,

@@ -25,7 +25,8 @@ impl Old<'_> {
         let hiding = with_latest_only(true);
         let manual = hiding.superseded_by_manual_run(self.now);
         job.cut = list.cut_until;
-        job.superseded = hiding.superseded_before().max(job.cut.filter(|cut| Some(*cut) <= manual)).unwrap_or_default();
+        job.superseded =
+            hiding.superseded_before().max(job.cut.filter(|cut| Some(*cut) <= manual)).unwrap_or_default();
 
         let mut times = Vec::from_iter(list.times.iter().map(|time| (time, false)));
         times.extend(list.cleared.iter().map(|time| (time, true)));
@@ -34,7 +35,8 @@ impl Old<'_> {
         let runs = job.run.iter().chain(&job.restart).filter(|run| run.kind == Kind::Scheduled);
         let started = Vec::from_iter(runs.map(|run| run.scheduled));
         times.retain(|(time, _)| !started.contains(&time.scheduled));
-        let owed = times.iter().filter_map(|(time, is_cleared)| Some((time.scheduled, debt(time, *is_cleared)?)));
+        let owed =
+            times.iter().filter_map(|(time, is_cleared)| Some((time.scheduled, debt(time, *is_cleared)?)));
         job.owed.add(self.spans(owed));
 
         // The list of an `after` job has a due time only if its run waits.
@@ -92,13 +94,18 @@ impl Old<'_> {
     }
 
     /// Joins times, which are oldest first, under whichever expression has them in a row.
-    fn spans<L: Copy + PartialEq>(&self, times: impl Iterator<Item = (PlannedInstant, L)>) -> Vec<Span<When, L>> {
+    fn spans<L: Copy + PartialEq>(
+        &self,
+        times: impl Iterator<Item = (PlannedInstant, L)>,
+    ) -> Vec<Span<When, L>> {
         let mut spans: Vec<Span<When, L>> = Vec::new();
         for (time, label) in times {
             let continued = spans.last_mut().filter(|span| span.label == label).and_then(|span| {
-                let follows = |when: &&When| has_time(*when, span.last) && when.next_after(span.last) == Some(time);
+                let follows =
+                    |when: &&When| has_time(*when, span.last) && when.next_after(span.last) == Some(time);
                 let is_free = span.first == span.last;
-                let when = self.expressions.iter().filter(|when| is_free || **when == span.when).find(follows)?;
+                let when =
+                    self.expressions.iter().filter(|when| is_free || **when == span.when).find(follows)?;
                 Some((span, when))
             });
 
@@ -129,7 +136,8 @@ impl Old<'_> {
         let last = self.history.runs.iter().find(|run| !run.manual);
 
         // A leader that has run nothing has recorded the delay that it has begun or inherited.
-        let idle_leader = self.history.plan.as_ref().filter(|plan| last.is_none_or(|run| run.token < plan.token));
+        let idle_leader =
+            self.history.plan.as_ref().filter(|plan| last.is_none_or(|run| run.token < plan.token));
         let last_end = last.and_then(|run| match run.duration {
             _ if run.outcome.is_skipped() => Some(run.last_time()),
             duration => duration.map(|_| end(run)),

@@ -45,7 +45,10 @@ impl Status {
             is_hung: problem.is_some_and(|problem| problem.kind == AlertKind::Hung),
             failures,
             overdue: due.map_or(Duration::ZERO, |due| between(due, now)),
-            overdue_after: lateness.map(|late| late.allowed).or(job.plan.options.overdue_after).unwrap_or(GRACE),
+            overdue_after: lateness
+                .map(|late| late.allowed)
+                .or(job.plan.options.overdue_after)
+                .unwrap_or(GRACE),
             next: leader.and_then(|_| next(job, now)),
             last_success: job.health.last_success,
             last_failure: job.health.last_failure,

@@ -393,6 +393,14 @@ impl Backend for Bent {
         Ok(claims)
     }
 
+    async fn owners_of(
+        &self,
+        names: &[LeaseName],
+        limit: Duration,
+    ) -> Result<simba_backend::Owners, Failure> {
+        Backend::owners_of(&self.inner, names, limit).await
+    }
+
     /// The reference store has no identity.
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
         let query = InspectQuery { prefix: String::new(), after: None, limit: 1 };

@@ -67,8 +67,9 @@ local function join(name)
     sweep_queue(queue)
   end
   redis.call('HSET', P .. 'waits', name, 1)
+  -- A minute longer than `Ownership::REPLACES_ATTEMPTS_FOR`, during which a standby does not come back.
   for _, key in ipairs({ queue, P .. 'waits' }) do
-    redis.call('PEXPIRE', key, math.floor(lease / 1000) + 60000)
+    redis.call('PEXPIRE', key, math.floor(lease / 1000) + 240000)
   end
 end
 

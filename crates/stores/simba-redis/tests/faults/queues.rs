@@ -1,6 +1,6 @@
 //! Queues: what stays in them.
 
-use simba_backend::Hint;
+use simba_backend::{Hint, Ownership};
 use simba_services::Redis;
 use simba_tck::Shortcuts;
 
@@ -39,4 +39,23 @@ fn the_places_of_dead_standbys_go_while_the_leader_leads() {
     hears.forget();
     leader.release("job", token, PLENTY).unwrap();
     hears.waits_for(&Hint::Freed(name("job")), "as the first in the queue");
+}
+
+#[test]
+fn a_place_outlasts_the_time_in_which_a_standby_only_reads_owners() {
+    let server = Redis::start();
+    let leader = open(&server.url());
+    leader.take("job", PLENTY).unwrap();
+
+    let standby = open(&server.url());
+    let hears = Watcher::start(standby.store.clone());
+    hears.waits_for(&Hint::Missed, "at its beginning");
+    wait(standby.store.acquire_or_queue(standby.session, &[name("job")], &[], PLENTY)).unwrap();
+
+    let owners = wait(standby.store.owners_of(&[name("job")], PLENTY)).unwrap();
+    let needed = owners[&name("job")].remaining + Ownership::REPLACES_ATTEMPTS_FOR;
+    for pattern in ["*q:job", "*waits"] {
+        let left: u128 = server.cli(&["pttl", &server.cli(&["keys", pattern])]).parse().unwrap();
+        assert!(left > needed.as_millis(), "{pattern} expires in {left} ms");
+    }
 }

@@ -5,8 +5,8 @@ use std::{fmt, sync::Arc, time::Duration};
 use simba_backend::{
     AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, ConnectionUse, Examination, Failure,
     FencingToken, Finding, Forced, Grant, HintSink, Identity, KeepAlive, LeaseName, LeaseQuery, Listing,
-    Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite,
-    ReleaseReport, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
+    Opened, Owner, Owners, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery, RecordVersion,
+    RecordWrite, ReleaseReport, Repeat, Schema, SchemaState, SessionId, StoreId, Turnstile, Version,
 };
 use simba_connect::{
     Connector, Deadline, Stays, Tls, after_password, again_if_cut, lease_micros, new_session_id, next_token,
@@ -19,7 +19,7 @@ use super::{
     connection::{Access, ConnectionPool, LockWait, MysqlConnector, literal, run},
     doctor, identity, locks,
     login::ResultSets,
-    no_wait, privileges,
+    no_wait, owners, privileges,
     read_behind::ReadBehind,
     records, repair, replies, schema,
     turnstile::NamedLocks,
@@ -119,7 +119,7 @@ impl MysqlBackend {
 
 impl Backend for MysqlBackend {
     fn profile(&self) -> Profile {
-        let mut profile = Profile::default().batching_reads(READ_BATCH);
+        let mut profile = Profile::default().batching_reads(READ_BATCH).reading_owners();
         profile.consecutive_tokens = true;
         profile.raises_tokens = true;
         profile.keyed_locks = true;
@@ -201,6 +201,14 @@ impl Backend for MysqlBackend {
 
         self.0.watches.judged(names, once, &acquired, limit);
         Ok(AcquireReport::with_read(acquired, read.into_claims().unwrap_or_default()))
+    }
+
+    async fn owners_of(&self, names: &[LeaseName], limit: Duration) -> Result<Owners, Failure> {
+        let results = self.read(limit, &owners::read_text(&self.key_list(names))).await?;
+        let owners = self.parsed(owners::parse(&results, &self.0.names))?;
+
+        self.0.watches.keep_polling(&owners, limit);
+        Ok(owners)
     }
 
     fn turnstile(&self) -> Option<Arc<dyn Turnstile>> {

@@ -53,6 +53,7 @@ mod locks;
 mod login;
 mod no_wait;
 mod open;
+mod owners;
 mod privileges;
 mod quitting;
 mod read_behind;

@@ -20,7 +20,9 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use simba_backend::{Acquired, Failure, FencingToken, Hint, HintSink, Latency, LeaseName, Outcome};
+use simba_backend::{
+    Acquired, Failure, FencingToken, Hint, HintSink, Latency, LeaseName, Outcome, Owners, Ownership,
+};
 use simba_connect::{Deadline, again_if_cut};
 use tokio::{sync::mpsc, time::sleep};
 
@@ -42,6 +44,10 @@ const FEW: usize = 100;
 /// By default a candidate repeats its attempt within the limit of a call. After so many limits without one it
 /// has stopped waiting.
 const LIMITS_AWAITED: u32 = 3;
+
+fn awaited_for(limit: Duration) -> Duration {
+    limit.max(LIMIT).saturating_mul(LIMITS_AWAITED)
+}
 
 /// A lease, and `None` if it was won.
 type Change = (LeaseName, Option<Refusal>);
@@ -67,7 +73,7 @@ impl Watches {
     ) {
         let Acquired::Judged { outcomes, .. } = acquired else { return };
         self.0.lock().retain(|watch| {
-            let until = Deadline::after(limit.max(LIMIT).saturating_mul(LIMITS_AWAITED));
+            let until = Deadline::after(awaited_for(limit));
             let mut awaited = names.iter().zip(outcomes).filter(|(name, _)| !once.contains(name));
             awaited.all(|(name, outcome)| {
                 let refusal = match outcome {
@@ -75,6 +81,17 @@ impl Watches {
                     Outcome::Won { .. } => None,
                 };
                 watch.send((name.clone(), refusal)).is_ok()
+            })
+        });
+    }
+
+    /// Takes a read of owners. Their standbys make no attempt for minutes, and may not name them again.
+    pub(super) fn keep_polling(&self, owners: &Owners, limit: Duration) {
+        let until = Deadline::after(awaited_for(limit).saturating_add(Ownership::REPLACES_ATTEMPTS_FOR));
+
+        self.0.lock().retain(|watch| {
+            owners.iter().all(|(name, owner)| {
+                watch.send((name.clone(), Some(Refusal { token: Some(owner.token), until }))).is_ok()
             })
         });
     }
@@ -204,6 +221,21 @@ mod tests {
             awaited.polled().contains(&name)
         });
         assert_eq!(is_polled, [true, false, false, true, true, false]);
+    }
+
+    #[test]
+    fn a_lease_stays_awaited_while_its_standby_only_reads_owners() {
+        let name = LeaseName::new("job").unwrap();
+        let (sender, mut changes) = mpsc::unbounded_channel();
+        let watches = Watches(Mutex::new(vec![sender]));
+        let (session, version) = (simba_backend::SessionId::new(1), simba_backend::Version(1));
+        let owner = Ownership::new(FencingToken::FIRST, session, version, LIMIT);
+        watches.keep_polling(&Owners::from([(name.clone(), owner)]), LIMIT);
+
+        let mut awaited = Awaited::default();
+        awaited.update(changes.try_recv().ok());
+        assert!(awaited.0[&name].0.until.left() > Ownership::REPLACES_ATTEMPTS_FOR);
+        assert_eq!(awaited.polled(), [name]);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use simba_backend::{
     AcquireReport, Acquired, Backend, ClaimRequest, Claimed, Claims, ConnectionUse, Effect, Examination,
     Failure, FailureKind, FencingToken, Finding, Forced, Grant, HintSink, Identity, KeepAlive, LeaseName,
-    LeaseQuery, Listing, Opened, Owner, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery,
+    LeaseQuery, Listing, Opened, Owner, Owners, PlannedInstant, Profile, RecordKind, RecordPage, RecordQuery,
     RecordVersion, RecordWrite, ReleaseReport, Repeat, Schema, SchemaState, SessionId, StoreId, Version,
 };
 use simba_connect::{
@@ -31,7 +31,7 @@ use super::{
     connection::{self, ConnectionPool, PostgresConnector},
     doctor, identity,
     key_counts::KeyCounts,
-    locks, privileges, records,
+    locks, owners, privileges, records,
     repair::{self, Survey},
     replies::{self, Param},
     schema, sequence,
@@ -206,7 +206,7 @@ fn millis(limit: Duration) -> i32 {
 
 impl Backend for PostgresBackend {
     fn profile(&self) -> Profile {
-        let mut profile = Profile::default().batching_reads(READ_BATCH);
+        let mut profile = Profile::default().batching_reads(READ_BATCH).reading_owners();
         profile.broadcast = self.config().broadcast;
         profile.keeps_queues = self.config().broadcast;
         profile.pipelines = self.config().broadcast;
@@ -347,6 +347,14 @@ impl Backend for PostgresBackend {
         }
 
         self.read_behind(acquire, session, names, claims, limit).await
+    }
+
+    async fn owners_of(&self, names: &[LeaseName], limit: Duration) -> Result<Owners, Failure> {
+        let keys = self.keys(names.iter());
+        let params: &[Param<'_>] = &[(&keys, Type::TEXT_ARRAY)];
+
+        let rows = again_if_cut(limit, |limit| self.query(limit, owners::READ, params)).await?;
+        self.parsed(owners::parse(&rows, &self.0.names))
     }
 
     async fn leave_queues(

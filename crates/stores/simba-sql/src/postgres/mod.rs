@@ -57,6 +57,7 @@ mod locks;
 mod login;
 mod login_options;
 mod neighbours;
+mod owners;
 mod parameters;
 mod passfile;
 mod pooler;

@@ -1,15 +1,18 @@
 //! What the conformance runs of PostgreSQL and MySQL have in common.
 
-use std::process::ExitCode;
+use std::{process::ExitCode, sync::Arc, time::Duration};
 
-use simba_backend::Namespace;
+use simba_backend::{DynBackend, Namespace};
 use simba_tck::{
-    backend::{Store, judge_only, left_out, run},
+    backend::{Store, judge_only, left_out, run_only},
     failed,
 };
 
 /// Databases on a server.
 pub(crate) trait Databases: Clone + Send + 'static {
+    /// Cases that wait, because their call reads the server's own clock and not the one that the tests move.
+    const IN_REAL_TIME: &[&str] = &[];
+
     /// The same server with databases that are made of other statements.
     fn bent(&self, sql: &str) -> Self;
 
@@ -18,9 +21,29 @@ pub(crate) trait Databases: Clone + Send + 'static {
     fn store(&self, namespace: Option<Namespace>, restarts: bool) -> Box<dyn Store>;
 }
 
-pub(crate) fn passes(databases: &impl Databases, namespace: Option<Namespace>) -> bool {
+struct InRealTime(Box<dyn Store>);
+
+impl Store for InRealTime {
+    fn handle(&self) -> Arc<dyn DynBackend> {
+        self.0.handle()
+    }
+
+    fn advance(&self, by: Duration) {
+        std::thread::sleep(by);
+    }
+}
+
+pub(crate) fn passes<D: Databases>(databases: &D, namespace: Option<Namespace>) -> bool {
     let databases = databases.clone();
-    run(move || databases.store(namespace.clone(), false)) == ExitCode::SUCCESS
+    let make = move || databases.store(namespace.clone(), false);
+    let waits = |name: &str| D::IN_REAL_TIME.contains(&name);
+
+    let judged = judge_only(|| Box::new(InRealTime(make())), waits);
+    let failures: Vec<_> = judged.iter().filter(|case| case.verdict.is_err()).collect();
+    eprintln!("in real time: {} cases, failed: {failures:?}", judged.len());
+
+    let others = run_only(make, None, |name| !waits(name));
+    judged.len() == D::IN_REAL_TIME.len() && failures.is_empty() && others == ExitCode::SUCCESS
 }
 
 pub(crate) fn passes_over_restarts(databases: &impl Databases) -> bool {

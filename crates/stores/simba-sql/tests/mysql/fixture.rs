@@ -59,6 +59,8 @@ impl<B: Brand> Ground<B> {
 }
 
 impl<B: Brand> Databases for Ground<B> {
+    const IN_REAL_TIME: &[&str] = &["C21_an_expired_session_owns_nothing"];
+
     fn bent(&self, sql: &str) -> Self {
         assert!(sql.contains(CLOCK), "the procedures read another clock");
         let clock = "create table test_clock (us bigint not null); insert into test_clock values (0);";

@@ -13,7 +13,8 @@ pub(super) async fn keeps_every_job(inspector: &Inspector) -> Done {
     for job in inspector.schedules("").await? {
         let alert = inspector.record(RecordKind::new("alert"), &job.name).await?;
         let cancel = inspector.record(RecordKind::new("cancel"), &job.name).await?;
-        let [alert, cancel] = [&alert, &cancel].map(|record| record.as_ref().map(|record| record.text.as_str()));
+        let [alert, cancel] =
+            [&alert, &cancel].map(|record| record.as_ref().map(|record| record.text.as_str()));
 
         // Just after its last run, and long after the dump.
         let last_start = job.history.runs.iter().filter_map(|run| run.started).max();

@@ -14,9 +14,11 @@ use simba_core::job::{AlertKind, AttemptId, Event, Job, Outcome, Reason, Reply, 
 // The kinds of differences that are not faults.
 const DISPLACED: &str = "conversion: a run that a later one has displaced before a handover is owed";
 const START_FORGOTTEN: &str = "conversion: the start of an attempt that has left the log is not kept";
-const START_ASSUMED: &str = "conversion: an attempt that only the ledger has gets its earliest possible start";
+const START_ASSUMED: &str =
+    "conversion: an attempt that only the ledger has gets its earliest possible start";
 const FINAL: &str = "conversion: an interruption that the last leader would not restart is final";
-const NEW_TERM: &str = "conversion: a run shows its leader, even if that was elected after the lease was read";
+const NEW_TERM: &str =
+    "conversion: a run shows its leader, even if that was elected after the lease was read";
 const MOVE: &str = "conversion: a job has no leader during a move";
 const LATE_SINCE_LAST_RUN: &str = "conversion: a job is not overdue just after a run or a pause";
 const DELAY: &str = "conversion: an `after` run is due from the end of its own delay";
@@ -43,7 +45,12 @@ struct Comparison<'a> {
     found: Vec<Difference>,
 }
 
-pub(crate) fn find(old: &ScheduleRecord, side: SideRecords<'_>, routes: &[String], now: PlannedInstant) -> Vec<Difference> {
+pub(crate) fn find(
+    old: &ScheduleRecord,
+    side: SideRecords<'_>,
+    routes: &[String],
+    now: PlannedInstant,
+) -> Vec<Difference> {
     // The old views do not read a cancellation.
     let Some(converted) = conversion::convert(old, SideRecords { cancel: None, ..side }, routes, now) else {
         assert!(old.when.is_none(), "{} is not converted", old.name);
@@ -53,7 +60,8 @@ pub(crate) fn find(old: &ScheduleRecord, side: SideRecords<'_>, routes: &[String
     let ended = converted.ended(conversion::leader(old));
     let viewed = converted.viewed(now, ended);
     let (old_list, old_status) = (old.owed_list(now), old.status(now));
-    let mut comparison = Comparison { old, old_list, old_status, converted, viewed, ended, now, found: Vec::new() };
+    let mut comparison =
+        Comparison { old, old_list, old_status, converted, viewed, ended, now, found: Vec::new() };
 
     comparison.owed_times();
     comparison.history();
@@ -69,7 +77,8 @@ pub(crate) fn find(old: &ScheduleRecord, side: SideRecords<'_>, routes: &[String
 
 /// Each time, and whether it is cleared.
 fn by_time(list: &OwedList) -> BTreeMap<PlannedInstant, (OwedTime, bool)> {
-    let times = list.times.iter().map(|time| (*time, false)).chain(list.cleared.iter().map(|time| (*time, true)));
+    let times =
+        list.times.iter().map(|time| (*time, false)).chain(list.cleared.iter().map(|time| (*time, true)));
     times.map(|entry| (entry.0.scheduled, entry)).collect()
 }
 
@@ -91,7 +100,11 @@ impl Comparison<'_> {
         }
     }
 
-    fn cause_for_time(&self, old: Option<(OwedTime, bool)>, new: Option<(OwedTime, bool)>) -> Option<&'static str> {
+    fn cause_for_time(
+        &self,
+        old: Option<(OwedTime, bool)>,
+        new: Option<(OwedTime, bool)>,
+    ) -> Option<&'static str> {
         let (mut old, was_cleared) = old?;
         let owed = self.converted.owed.within(old.scheduled..=old.scheduled);
         if old.outcome.is_none() && owed.iter().any(|span| span.label.reason == Reason::Displaced) {
@@ -122,9 +135,25 @@ impl Comparison<'_> {
     fn history(&mut self) {
         let (old, new) = (&self.old.history, self.converted.history(self.ended));
         let fields = |run: &Run| {
-            let place = (run.scheduled, run.last_time(), run.missed, run.started, run.duration, run.node.clone(), run.token);
+            let place = (
+                run.scheduled,
+                run.last_time(),
+                run.missed,
+                run.started,
+                run.duration,
+                run.node.clone(),
+                run.token,
+            );
             let flags = (run.manual, run.backfill, run.attempt, run.retried, run.uncertain);
-            (place, flags, run.outcome, run.exit_code, run.error.clone(), run.stderr.clone(), run.note.clone())
+            (
+                place,
+                flags,
+                run.outcome,
+                run.exit_code,
+                run.error.clone(),
+                run.stderr.clone(),
+                run.note.clone(),
+            )
         };
 
         for run in old.runs.iter().filter(|run| !old.is_no_longer_owed(run)) {
@@ -134,7 +163,12 @@ impl Comparison<'_> {
         }
 
         let is_displaced = self.converted.owed.iter().any(|span| span.label.reason == Reason::Displaced);
-        self.compare("the first failure", old.failing_since, new.failing_since, is_displaced.then_some(DISPLACED));
+        self.compare(
+            "the first failure",
+            old.failing_since,
+            new.failing_since,
+            is_displaced.then_some(DISPLACED),
+        );
         self.compare("the last success", old.last_success, new.last_success, None);
         self.compare("the number of failures", old.failures, new.failures, None);
         self.compare("the pause", &self.old.pause, &self.viewed.pause.clone(), None);
@@ -165,8 +199,10 @@ impl Comparison<'_> {
         self.compare("the next run", old.next, new.next, is_newly_led.or(delay));
 
         let is_late = |status: Status| status.overdue > status.overdue_after;
-        let has_backlog = matches!(self.converted.plan.options.missed, Missed::UpTo(_)) && new.overdue > old.overdue;
-        let cause = (is_late(old) == is_late(new)).then_some(LATENESS).or(delay).or(has_backlog.then_some(BACKLOG));
+        let has_backlog =
+            matches!(self.converted.plan.options.missed, Missed::UpTo(_)) && new.overdue > old.overdue;
+        let cause =
+            (is_late(old) == is_late(new)).then_some(LATENESS).or(delay).or(has_backlog.then_some(BACKLOG));
         self.compare("the lateness", old.overdue, new.overdue, cause);
     }
 
@@ -180,7 +216,8 @@ impl Comparison<'_> {
     fn first_runs(&mut self, mut job: Job<When>) -> Vec<PlannedInstant> {
         let mut plan = job.plan.clone();
         plan.options.missed = Missed::UpTo(NonZeroU32::MAX);
-        (plan.options.retries, plan.options.max_restarts, plan.options.latest_only) = (u32::MAX, Some(u32::MAX), false);
+        (plan.options.retries, plan.options.max_restarts, plan.options.latest_only) =
+            (u32::MAX, Some(u32::MAX), false);
         let term = Term {
             token: FencingToken::new(self.converted.token.get() + 1).unwrap(),
             node: "new".parse().unwrap(),
@@ -196,9 +233,12 @@ impl Comparison<'_> {
         for attempt in (1..=20).map(AttemptId) {
             let start = Event::Start { term: term.clone(), attempt, spread_is_over: true };
             let (started, Reply::Started(Some(run))) = step(Some(&job), self.now, &start) else { break };
-            job = step(started.as_ref(), self.now, &Event::End(run.clone(), Outcome::Succeeded.into())).0.unwrap();
+            job = step(started.as_ref(), self.now, &Event::End(run.clone(), Outcome::Succeeded.into()))
+                .0
+                .unwrap();
 
-            let could_start = old.get(&run.scheduled).map_or(run.when.delay().is_some(), |(time, _)| !time.is_final);
+            let could_start =
+                old.get(&run.scheduled).map_or(run.when.delay().is_some(), |(time, _)| !time.is_final);
             self.compare(&format!("whether {:?} can start", run.scheduled), could_start, true, None);
             times.push(run.scheduled);
         }
@@ -206,7 +246,8 @@ impl Comparison<'_> {
     }
 
     fn cancellation(&mut self, cancelled: Job<When>) {
-        let pending = self.converted.run.iter().chain(&self.converted.restart).next().map(|run| run.scheduled);
+        let pending =
+            self.converted.run.iter().chain(&self.converted.restart).next().map(|run| run.scheduled);
         if cancelled != self.converted {
             self.compare("the cancelled run", pending, None, Some(CANCELLED));
             let starts = self.first_runs(cancelled).into_iter().any(|time| Some(time) == pending);
@@ -232,7 +273,12 @@ impl Comparison<'_> {
         }
 
         let is_late = status.overdue > status.overdue_after;
-        let has_failed = status.failures > 0 && self.old.history.runs.iter().any(|run| run.has_failed() && run.outcome != RunOutcome::Interrupted && Some(run.scheduled) >= self.old.history.failing_since);
+        let has_failed = status.failures > 0
+            && self.old.history.runs.iter().any(|run| {
+                run.has_failed()
+                    && run.outcome != RunOutcome::Interrupted
+                    && Some(run.scheduled) >= self.old.history.failing_since
+            });
         if (is_late || has_failed) && status.state != State::Paused {
             self.compare("the trouble", true, watched.outbox.trouble().is_some(), None);
         }

@@ -17,19 +17,40 @@ use crate::{Sweep, chosen_seeds, fresh_seeds, site::Report};
 const UNEXPLAINED: &str = "conversion: unexplained difference";
 
 fn compare(scene: &Scene, job: &ScheduleRecord) {
-    let text = |kind| scene.site.state().store.records().get(RecordKind::new(kind), &job.name).map(|record| record.text.clone());
+    let text = |kind| {
+        scene
+            .site
+            .state()
+            .store
+            .records()
+            .get(RecordKind::new(kind), &job.name)
+            .map(|record| record.text.clone())
+    };
     let (alert, cancel) = (text("alert"), text("cancel"));
     let side = SideRecords { alert: alert.as_deref(), cancel: cancel.as_deref() };
     let routes = RECIPIENTS.map(String::from);
 
     scene.note("conversion: views", format_args!(""));
-    for difference in differences::find(job, side, &routes, PlannedInstant::from_millis(scene.now()).unwrap()) {
+    for difference in differences::find(job, side, &routes, PlannedInstant::from_millis(scene.now()).unwrap())
+    {
         scene.note(difference.cause.unwrap_or(UNEXPLAINED), format_args!("{}", difference.text));
         if difference.cause.is_none() {
             eprintln!("DIFF {} {} {}", job.name, scene.now(), difference.text);
-            let mut h = job.history.clone(); h.runs.truncate(4);
-            eprintln!("CTX leader={} {:?} {:?} {}", job.leader.is_some(), job.pause, job.last, serde_json::to_string(&h).unwrap());
-            scene.site.state().violate(format!("{UNEXPLAINED}: {} at {}: {}", job.name, scene.now(), difference.text));
+            let mut h = job.history.clone();
+            h.runs.truncate(4);
+            eprintln!(
+                "CTX leader={} {:?} {:?} {}",
+                job.leader.is_some(),
+                job.pause,
+                job.last,
+                serde_json::to_string(&h).unwrap()
+            );
+            scene.site.state().violate(format!(
+                "{UNEXPLAINED}: {} at {}: {}",
+                job.name,
+                scene.now(),
+                difference.text
+            ));
         }
     }
 }

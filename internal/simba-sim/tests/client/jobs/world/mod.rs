@@ -22,7 +22,10 @@ pub(super) mod script;
 
 use std::sync::Arc;
 
-use simba::{PlannedInstant, Simba, Timing, schedule::{Calendar, ScheduleRecord}};
+use simba::{
+    PlannedInstant, Simba, Timing,
+    schedule::{Calendar, ScheduleRecord},
+};
 use tokio::{
     task::{JoinSet, LocalSet, spawn_local},
     time::{sleep, timeout},
@@ -128,7 +131,10 @@ pub(super) fn simulate_with(seed: u64, traces: bool, onlooker: Onlooker) -> Repo
 
     SimulatedSite::run(setup, Rng::new(rng.next()), traces, async |site| {
         let world = LocalSet::new();
-        if timeout(ms(7_200_000), world.run_until(World::new(site, rng, seed, onlooker).run(seed))).await.is_err() {
+        if timeout(ms(7_200_000), world.run_until(World::new(site, rng, seed, onlooker).run(seed)))
+            .await
+            .is_err()
+        {
             site.state().violate("progress: a command or a stop waits for ever".into());
         }
     })
@@ -175,7 +181,19 @@ impl World {
 
         let scene = Scene::new(site, timing, evidence);
         let tasks = JoinSet::new();
-        Self { scene, rng, lease, slots, operator, jobs, hosts, faults_until: 0, mailer_time, tasks, onlooker }
+        Self {
+            scene,
+            rng,
+            lease,
+            slots,
+            operator,
+            jobs,
+            hosts,
+            faults_until: 0,
+            mailer_time,
+            tasks,
+            onlooker,
+        }
     }
 
     async fn run(mut self, seed: u64) {
