@@ -11,7 +11,7 @@ pub(crate) fn engine(report: &mut Report, args: &[String]) {
     report.run("simulation", command);
 }
 
-/// The simulations of the real client, and of a job's record, that these arguments of the test programs select.
+/// The simulations of the real client, and of a job's record, that these arguments select.
 pub(crate) fn client(selection: &[&str]) -> Command {
     let mut command =
         cargo(&["test", "--quiet", "--profile=sim", "-p", "simba-sim", "--test=client", "--test=record"]);

@@ -47,8 +47,8 @@ const EVENTS: &str = "conflict, unanswered write, late write, rollback, Schedule
     TimedOut, Interrupted, Abandoned, Cancelled, cleared, uncertain, moot attempt, mark ahead, moved time, rewind, \
     retirement, evicted request, stalled sender, daylight saving time";
 
-/// Fails with the seeds that break a rule. `SIMBA_SEEDS` selects a range such as `0..1000`, or one seed, whose
-/// trace is printed.
+/// Fails with the seeds that break a rule. `SIMBA_SEEDS` selects a range such as `0..1000`, or one seed,
+/// whose trace is printed.
 fn sweep(usual_seeds: Range<u64>) -> BTreeMap<String, u64> {
     let seeds = std::env::var("SIMBA_SEEDS").map_or(usual_seeds, |text| {
         let number = |text: &str| text.parse::<u64>().expect("a seed, or a range such as 0..1000");

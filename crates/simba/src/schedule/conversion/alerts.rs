@@ -141,7 +141,7 @@ impl Old<'_> {
     }
 
     fn continue_trouble(&self, job: &mut Job<When>, record: &AlertRecord) {
-        // The old alerts follow their cause, so a failure may still lack one. The new ones would never add it.
+        // The old alerts follow their cause, so a failure may still lack one. No event would add it.
         let is_scheduled = job.health.failed.is_some();
         let is_reported = job.outbox.trouble().is_some()
             && (record.has_failed || (!is_scheduled && record.condition == Condition::Failing));

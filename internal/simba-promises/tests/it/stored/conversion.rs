@@ -9,6 +9,7 @@ use super::Done;
 
 pub(super) async fn keeps_every_job(inspector: &Inspector) -> Done {
     let routes = ["on_alert", "mail_to"].map(String::from);
+    let mut faults = Vec::new();
 
     for job in inspector.schedules("").await? {
         let alert = inspector.record(RecordKind::new("alert"), &job.name).await?;
@@ -20,10 +21,13 @@ pub(super) async fn keeps_every_job(inspector: &Inspector) -> Done {
         let last_start = job.history.runs.iter().filter_map(|run| run.started).max();
         let soon = last_start.and_then(|start| PlannedInstant::from_millis(start.as_millis() + 5_000));
         for now in soon.into_iter().chain([inspector.wall_clock()]) {
-            for difference in differences::find(&job, SideRecords { alert, cancel }, &routes, now) {
-                eprintln!("DIFF {} {now:?} {:?} {}", job.name, difference.cause, difference.text);
-            }
+            let found = differences::find(&job, SideRecords { alert, cancel }, &routes, now);
+            let unexplained = found.iter().filter(|difference| difference.cause.is_none());
+            faults.extend(
+                unexplained.map(|difference| format!("{} at {now:?}: {}", job.name, difference.text)),
+            );
         }
     }
+    assert!(faults.is_empty(), "{faults:#?}");
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Nodes, operators and alert senders around one record.
 //!
-//! Each actor is a future. It gives up its turn between two calls to the store, and sleeps until the next tick
-//! when it has nothing to do. A tick takes 30 s, unless the world leaps over a stretch of time.
+//! Each actor is a future. It gives up its turn between two calls to the store, and sleeps until the next
+//! tick when it has nothing to do. A tick takes 30 s, unless the world leaps over a stretch of time.
 
 mod faults;
 mod nodes;

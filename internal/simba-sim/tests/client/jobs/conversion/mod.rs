@@ -1,5 +1,5 @@
-//! The gate of the conversion to a job's record: in each view of each world, the converted job agrees with the
-//! old records.
+//! The gate of the conversion to a job's record: in each view of each world, the converted job agrees with
+//! the old records.
 
 mod differences;
 

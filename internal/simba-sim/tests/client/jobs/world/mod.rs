@@ -111,7 +111,7 @@ struct World {
     onlooker: Onlooker,
 }
 
-/// Gets each view of a job. It must neither call the store nor draw a number, so that a seed keeps its course.
+/// Gets each view of a job. It must neither call the store nor draw a number, or seeds would change course.
 pub(super) type Onlooker = fn(&Scene, &ScheduleRecord);
 
 pub(super) fn simulate(seed: u64, traces: bool) -> Report {
