@@ -51,6 +51,7 @@ pub(crate) const ALONE: &[(&str, &str)] = &[
     // A lease of a few seconds has to be renewed in time.
     ("simba-cli:it", "the_demo_shows_what_it_is_for"),
     ("simba-cli:it", "a_process_whose_command_runs_outlasts_refusals"),
+    ("simba-cli:it", "on_loss_notify_signals_each_loss_and_lets_the_command_exit_by_itself"),
     ("simba-cli:observed", ""),
     ("simba-etcd:faults", "relays"),
     ("simba-etcd:tck", ""),

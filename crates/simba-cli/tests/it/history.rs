@@ -31,10 +31,7 @@ fn the_history_has_standard_error_only_with_the_flag() {
     assert!(trigger(&["--history-stderr"], fails).contains("secret"), "the output is passed on");
     assert_eq!(last_run(&sandbox, "failed")["stderr"], "secret\u{1b}[2J");
     let table = sandbox.run(&["history", "job"]).out;
-    assert!(
-        table.contains("failed, code 3 (triggered manually)") && table.contains("secret\u{fffd}[2J"),
-        "{table}"
-    );
+    assert!(table.contains("failed, code 3 (triggered manually)") && table.contains("  secret\n"), "{table}");
 
     trigger(&["--history-stderr"], "echo 'no https://app:pw@rates.example/v1?key=k' >&2; exit 3");
     assert_eq!(last_run(&sandbox, "failed")["stderr"], "no https://***@rates.example/v1?***");

@@ -9,7 +9,10 @@ use super::{
     AlertKind, Debt, Ending, Entry, Job, Kind, Outcome, Reason, Report, Retry, Run, Span, Spans,
     time::{ALWAYS, NEVER, Shift},
 };
-use crate::schedule::{Expression, RunOutcome, head};
+use crate::schedule::{
+    Expression, RunOutcome,
+    text::{MAX_TEXT, clipped},
+};
 
 /// The events of the node that has an attempt.
 impl<E: Expression> Job<E> {
@@ -35,7 +38,7 @@ impl<E: Expression> Job<E> {
 
         let cancellation = run.report.note.take();
         run.report = ending.report.clone();
-        run.report.error = run.report.error.as_deref().map(head);
+        run.report.error = run.report.error.as_deref().map(|error| clipped(error, MAX_TEXT));
         cancellation.inspect(|note| run.report.add_note(note));
         run.is_uncertain |= ending.is_uncertain;
 

@@ -82,7 +82,7 @@ pub enum Event<E> {
         ended: FencingToken,
     },
 
-    /// A node has disabled or dropped the job, or has it again.
+    /// A node has disabled or dropped the job, or has it again. A leader sends it after its `HandOver`.
     Switch {
         /// That node.
         node: NodeLabel,

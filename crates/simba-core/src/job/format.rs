@@ -125,9 +125,8 @@ impl<E: Expression> Job<E> {
 
         // The floor stands in for the oldest marks. Any other time that it passes is lost from the list.
         let excess = self.marked.len().saturating_sub(MAX_MARKS);
-        if let Some(dropped) = self.marked.drain(..excess).next_back() {
-            self.floor = *dropped.end();
-        }
+        let Some(dropped) = self.marked.drain(..excess).next_back() else { return };
+        self.floor = *dropped.end();
         if self.floor > self.cursor {
             self.cursor = self.floor;
             self.cut = self.cut.max(Some(self.floor));

@@ -179,7 +179,8 @@ impl<E: Expression> Job<E> {
         let first_start = self.since.plus(self.plan.options.initial_delay.unwrap_or_default());
         let since = since.max(self.health.idle_since).max(self.paused_until());
         let since = if scheduled > self.since { since.max(first_start) } else { since };
-        let since = since.plus(self.spread(scheduled));
+        // No random delay is to come for a time that was missed.
+        let since = if due == Some(scheduled) { since.plus(self.spread(scheduled)) } else { since };
 
         let next_start = due.unwrap_or_else(|| self.plan.next_after(now));
         Some(Lateness {

@@ -9,7 +9,10 @@ use simba_backend::{FencingToken, NodeLabel, PlannedInstant};
 use super::{Span, Term, time::NEVER};
 use crate::{
     data::millis,
-    schedule::{Expression, RunOutcome, head},
+    schedule::{
+        Expression, RunOutcome,
+        text::{MAX_TEXT, clipped},
+    },
 };
 
 /// A random number that the leader chooses for each attempt.
@@ -212,7 +215,7 @@ impl Report {
     /// Appends to the note.
     pub(super) fn add_note(&mut self, note: &str) {
         let notes = self.note.iter().map(String::as_str).chain([note]);
-        self.note = Some(head(&Vec::from_iter(notes).join("; ")));
+        self.note = Some(clipped(&Vec::from_iter(notes).join("; "), MAX_TEXT));
     }
 
     /// Removes the text that is missed least, and returns whether there was one.

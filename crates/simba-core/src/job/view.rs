@@ -10,8 +10,9 @@ use super::{
 };
 use crate::schedule::{self, Expression, History, OwedList, OwedTime, RecordedPlan, RunOutcome};
 
-/// The most times of one span that a list has, and the most of all spans.
-const LISTED_PER_SPAN: usize = 10_000;
+/// The most times that a list has of one due span, of one owed span, and of all owed spans.
+const DUE_PER_SPAN: usize = 1_000;
+const OWED_PER_SPAN: usize = 10_000;
 const LISTED: usize = 100_000;
 
 /// `ended` is the highest token whose term is over.
@@ -50,17 +51,25 @@ impl<E: Expression> Job<E> {
             OwedList { cut_until: self.cut.filter(|cut| !is_superseded(cut)), ..OwedList::default() };
         let mut times = BTreeMap::new();
 
-        for (time, debt) in newest(&self.listed(ALWAYS..=NEVER), &mut list.cut_until) {
+        for (time, debt) in newest(&self.listed(ALWAYS..=NEVER), OWED_PER_SPAN, &mut list.cut_until) {
             times.insert(time, (given_up(time, debt), debt.is_cleared));
         }
-        for (time, ()) in newest(&self.open, &mut list.cut_until) {
+        for (time, ()) in newest(&self.open, DUE_PER_SPAN, &mut list.cut_until) {
             times.insert(time, (OwedTime::due(time), false));
         }
         for run in
             self.restart.iter().chain(&self.run).filter(|run| run.kind == Kind::Scheduled && !run.is_moot)
         {
             let outcome = Some(RunOutcome::Interrupted);
-            let time = OwedTime { outcome, is_uncertain: run.is_uncertain, ..OwedTime::due(run.scheduled) };
+            // Only a leader with other options would restart it.
+            let needs_repair =
+                self.restart.as_ref() == Some(run) && Some(run.restarts) >= self.plan.max_restarts();
+            let time = OwedTime {
+                outcome,
+                needs_repair,
+                is_uncertain: run.is_uncertain,
+                ..OwedTime::due(run.scheduled)
+            };
             times.insert(run.scheduled, (time, false));
         }
 
@@ -71,7 +80,10 @@ impl<E: Expression> Job<E> {
             time.started = attempt.started;
             time.is_manual = attempt.kind != Kind::Scheduled;
             if attempt.outcome == RunOutcome::Running {
-                (time.outcome, time.is_final, *is_cleared) = (Some(RunOutcome::Running), false, false);
+                (time.is_final, *is_cleared) = (false, false);
+            }
+            if !time.is_final {
+                time.outcome = Some(attempt.outcome);
             }
         }
 
@@ -123,12 +135,13 @@ impl<E: Expression> Job<E> {
 /// As many times as a list may have. `cut` moves to the latest that is left out.
 fn newest<E: Expression, L: Copy + PartialEq>(
     spans: &Spans<E, L>,
+    per_span: usize,
     cut: &mut Option<PlannedInstant>,
 ) -> Vec<(PlannedInstant, L)> {
     let mut listed = Vec::new();
     for span in spans.iter().rev() {
         let mut times = Span::times_back(span);
-        let room = LISTED_PER_SPAN.min(LISTED - listed.len());
+        let room = per_span.min(LISTED - listed.len());
 
         listed.extend(times.by_ref().take(room).map(|time| (time, span.label)));
         *cut = (*cut).max(times.next());

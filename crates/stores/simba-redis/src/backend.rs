@@ -93,7 +93,6 @@ impl RedisBackend {
             link: Arc::clone(&link),
             nodes: Arc::clone(&nodes),
             announced: tokio::sync::watch::Sender::default(),
-            first_call: tokio::sync::Mutex::default(),
         });
         let pool = Pool::new(&connector, Stays::Long);
         let prefix = config.prefix();
@@ -476,7 +475,7 @@ impl Backend for RedisBackend {
         let deadline = Deadline::after(limit);
         let args = (new.map_or_else(String::new, |id| id.to_string()), self.0.config.restart_wait);
         let (found, is_empty, since_restart, is_volatile): (_, _, Option<i64>, bool) =
-            connection::call_with_login(&self.0.pool, limit, &self.0.scripts.identify, args).await?;
+            self.run(&self.0.scripts.identify, args, limit).await?;
         let state = IdentityState::of(self.parsed(identity::parse(found))?, new, is_empty);
         let split = identity::compare_hosts(
             &self.0.config,

@@ -2,13 +2,10 @@
 
 use std::{future::Future, sync::Arc, time::Duration};
 
-use redis::{FromRedisValue, RedisError, ToRedisArgs, Value};
+use redis::RedisError;
 use simba_backend::{Effect, Failure, FailureKind};
 use simba_connect::{Connector, Counted, Deadline, Demand, Endpoint, Link, Pool};
-use tokio::{
-    sync::{Mutex, oneshot, watch},
-    time::timeout_at,
-};
+use tokio::{sync::watch, time::timeout_at};
 
 use crate::{
     cluster::{KnownNodes, Node},
@@ -17,7 +14,6 @@ use crate::{
     dial::Dialed,
     failure::{as_of_7, before, during, is_unavailable, keeps_connection},
     locate,
-    script::Script,
 };
 
 /// The shortest time after which a server closes an idle connection: its `timeout` is in whole seconds.
@@ -31,11 +27,7 @@ pub(crate) struct RedisConnector {
     pub(crate) nodes: Arc<KnownNodes>,
     /// The master that the latest search has found. A timeout is then its fault.
     pub(crate) announced: watch::Sender<Option<Endpoint>>,
-    pub(crate) first_call: Mutex<Option<FirstCall>>,
 }
-
-/// A script and its arguments, which the next login sends behind its probe, and where the reply goes.
-pub(crate) type FirstCall = (Script, Vec<Vec<u8>>, oneshot::Sender<Value>);
 
 impl Connector for RedisConnector {
     /// With the id of its master.
@@ -88,9 +80,7 @@ impl RedisConnector {
 
         let alone = config.topology == Topology::Alone;
         let first = redis::cmd(if alone { "PING" } else { "ROLE" });
-        let first_call = self.make_first_call(connection.commands.clone());
-        let (probed, _) = tokio::join!(first.query_async(&mut connection.commands), first_call);
-        let may_be_master = match probed {
+        let may_be_master = match first.query_async(&mut connection.commands).await {
             Ok(answer) => alone || is_master(&answer),
             // Managed Clusters lack ROLE. A replica redirects each script anyway.
             Err(error) if config.topology == Topology::Cluster && is_unavailable(&error) => true,
@@ -131,36 +121,6 @@ impl RedisConnector {
 
         Ok((connection.clone(), master.id.clone()))
     }
-
-    /// Only on a single server. Any other one has yet to prove that it is the master.
-    async fn make_first_call(&self, commands: Commands) -> Option<()> {
-        let is_wanted =
-            |(.., reply): &FirstCall| !reply.is_closed() && self.config.topology == Topology::Alone;
-        let (script, args, reply) = self.first_call.lock().await.take().filter(is_wanted)?;
-        reply.send(script.run(commands, &self.config.prefix(), args).await.ok()?).ok()
-    }
-}
-
-/// Runs a script that may be repeated. If that needs a new connection, it shares a round trip with the login.
-pub(crate) async fn call_with_login<T: FromRedisValue>(
-    pool: &ConnectionPool,
-    limit: Duration,
-    script: &Script,
-    args: impl ToRedisArgs,
-) -> Result<T, Failure> {
-    let connector = pool.connector();
-    let (sender, mut reply) = oneshot::channel();
-    *connector.first_call.lock().await = Some((script.clone(), args.to_redis_args(), sender));
-
-    let act = |commands| async move {
-        let early = reply.try_recv();
-        drop(reply);
-        match early {
-            Ok(value) => Ok(T::from_redis_value(value)?),
-            Err(_) => script.run(commands, &connector.config.prefix(), args).await,
-        }
-    };
-    call(pool, limit, act).await
 }
 
 /// Runs `act` on the connection of a pool, within `limit`.
@@ -179,7 +139,7 @@ where
     open.finish(outcome)
 }
 
-fn is_master(role: &Value) -> bool {
-    let Value::Array(parts) = role else { return false };
-    matches!(parts.first(), Some(Value::BulkString(word)) if word == b"master")
+fn is_master(role: &redis::Value) -> bool {
+    let redis::Value::Array(parts) = role else { return false };
+    matches!(parts.first(), Some(redis::Value::BulkString(word)) if word == b"master")
 }

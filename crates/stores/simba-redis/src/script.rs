@@ -105,7 +105,7 @@ fn link(library: &str, script: &str) -> String {
 
 /// A script and its hash. The library's own type would need the right to `SCRIPT LOAD`, which
 /// `simba schema grants` never listed.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Script {
     text: String,
     hash: String,

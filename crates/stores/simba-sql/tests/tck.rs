@@ -83,10 +83,10 @@ mod sqlite {
 
     pub(crate) fn run() -> ExitCode {
         let mut left_out = simba_tck::backend::left_out(|| Box::new(Sqlite::new(None)));
-        left_out.retain(|case| !case.starts_with("C17_"));
+        left_out.retain(|case| !case.starts_with("C17_") && !case.starts_with("C21_"));
         assert!(
             left_out.is_empty(),
-            "SQLite keeps no queues, but these concern it, and are left out: {left_out:?}"
+            "SQLite keeps no queues and reads no owners, but these concern it, and are left out: {left_out:?}"
         );
         let plain = simba_tck::backend::run(|| Box::new(Sqlite::new(None)));
         if plain != ExitCode::SUCCESS || simba_tck::skips("thorough") {

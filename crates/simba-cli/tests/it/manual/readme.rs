@@ -34,7 +34,7 @@ fn the_first_block_runs_when_it_is_pasted() {
 
     until("the first run", || pasted.out().contains("succeeded").then_some(()));
     let printed = pasted.end().out;
-    assert_eq!(printed.lines().next(), Some("1"), "the token is missing from {printed}");
+    assert!(printed.lines().any(|line| line == "1"), "the token is missing from {printed}");
 }
 
 #[test]

@@ -39,12 +39,12 @@ fn a_run_on_postgres_takes_nine_round_trips() {
     assert_round_trips(server.port(), |port| format!("postgres://postgres@127.0.0.1:{port}/postgres"), 9);
 }
 
-/// TCP, the probe with the store ID, the session, the acquire with the check for slots, the release, and the
+/// TCP, the probe, the store ID, the session, the acquire with the check for slots, the release, and the
 /// close.
 #[test]
-fn a_run_on_redis_takes_six_round_trips() {
+fn a_run_on_redis_takes_seven_round_trips() {
     let server = Redis::start();
-    assert_round_trips(server.port(), |port| format!("redis://127.0.0.1:{port}?restart_wait=off"), 6);
+    assert_round_trips(server.port(), |port| format!("redis://127.0.0.1:{port}?restart_wait=off"), 7);
 }
 
 fn the_acquire_finds_the_slots_of_its_name<S: Server>() {

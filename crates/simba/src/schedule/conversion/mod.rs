@@ -64,6 +64,9 @@ pub fn convert(
     {
         job = step(Some(&job), at, &event).0?;
     }
+
+    // After the handover, whose leader still had the job.
+    old.fill_switches(&mut job);
     Some(job)
 }
 
@@ -90,6 +93,11 @@ impl Old<'_> {
         job.pause.clone_from(&self.record.pause);
         job.skip_until = job.pause.as_ref().and_then(|pause| pause.resumed).unwrap_or_default();
         job.waiting = self.history.waiting().cloned();
+        job
+    }
+
+    fn fill_switches(&self, job: &mut Job<When>) {
+        let plan = self.history.plan.as_ref();
 
         // Only the last leader has recorded when it disabled the job, and only that is compared.
         for (node, until) in self.history.switches().rev() {
@@ -97,7 +105,6 @@ impl Old<'_> {
             job.switches.switch(since.unwrap_or_default(), node, false);
             until.inspect(|until| job.switches.switch(*until, node, true));
         }
-        job
     }
 
     /// The graceful stop of the last leader. The runs that were waiting then start whatever the policy.
@@ -113,7 +120,7 @@ impl Old<'_> {
             writes_lost_until: None,
         };
 
-        // A node that has disabled the job has no further times.
+        // A later leader has continued from there, even if it could not record its plan.
         let is_current = self.history.plan.as_ref().is_some_and(|plan| plan.token == job.token);
         is_current.then(|| (handover.at.max(job.cursor).min(self.now), Event::HandOver(term)))
     }

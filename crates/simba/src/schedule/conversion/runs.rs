@@ -25,13 +25,13 @@ impl Old<'_> {
             .collect();
     }
 
-    /// The interrupted attempt that the last leader's options would restart.
+    /// The interrupted attempt that the next leader must restart, or give up with an alert.
     fn restart(&self) -> Option<&Run> {
         let time = self.account.unfinished().filter(|time| !self.account.has_succeeded(*time))?;
         let run = self.history.runs.iter().find(|run| run.scheduled == time && run.is_scheduled_attempt())?;
 
         let restarts =
-            run.outcome == RunOutcome::Interrupted && self.history.restart_of(run, true) == Restart::Expected;
+            run.outcome == RunOutcome::Interrupted && self.history.restart_of(run, true) != Restart::Never;
         restarts.then_some(run)
     }
 

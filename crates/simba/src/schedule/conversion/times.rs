@@ -35,19 +35,23 @@ impl Old<'_> {
         let runs = job.run.iter().chain(&job.restart).filter(|run| run.kind == Kind::Scheduled);
         let started = Vec::from_iter(runs.map(|run| run.scheduled));
         times.retain(|(time, _)| !started.contains(&time.scheduled));
-        let owed =
-            times.iter().filter_map(|(time, is_cleared)| Some((time.scheduled, debt(time, *is_cleared)?)));
-        job.owed.add(self.spans(owed));
 
-        // The list of an `after` job has a due time only if its run waits.
-        let is_after_job = job.plan.when.delay().is_some();
-        let listed = times.last().map(|(time, _)| time.scheduled).filter(|_| is_after_job);
-        job.cursor = self.cursor().max(job.owed.last().max(listed).unwrap_or_default());
-        self.place_marks(job);
+        // A backfill leaves a time due that no leader has entered.
+        let is_due = |time: &OwedTime| {
+            time.outcome.is_none() || (time.is_manual && !time.needs_repair && time.scheduled > self.cursor())
+        };
+        let (due, owed): (Vec<_>, Vec<_>) = times.into_iter().partition(|(time, _)| is_due(time));
+        job.owed
+            .add(self.spans(owed.iter().map(|(time, is_cleared)| (time.scheduled, debt(time, *is_cleared)))));
 
-        let is_open = |time: &&OwedTime| time.outcome.is_none() && time.scheduled <= job.cursor;
-        let open = self.spans(list.times.iter().filter(is_open).map(|time| (time.scheduled, ())));
+        // No leader would enter a time that waits under an earlier expression, or after a delay.
+        let due = Vec::from_iter(due.iter().map(|(time, _)| time.scheduled));
+        let waiting = due.iter().copied().rfind(|time| !has_time(&job.plan.when, *time));
+        job.cursor = self.cursor().max(job.owed.last().max(waiting).unwrap_or_default());
+        let open = self.spans(due.into_iter().filter(|time| *time <= job.cursor).map(|time| (time, ())));
         job.open.add(open);
+
+        self.place_marks(job);
         job.next_at = self.end_of_delay().filter(|_| job.open.is_empty() && !job.is_busy());
     }
 
@@ -147,22 +151,23 @@ impl Old<'_> {
         };
 
         // The run has been due since the delay ended, unless the job was edited or disabled meanwhile.
-        let undisturbed = last_end.filter(|end| Some(*end) > plan.installed.max(Some(plan.since)));
-        Some(undisturbed.and_then(|end| later(end, delay)).map_or(first_run, |due| due.min(first_run)))
+        let began = if last.is_some() { last_end.unwrap_or(first_run) } else { plan.since };
+        let is_undisturbed = Some(began) >= plan.installed.max(Some(plan.since));
+        let delay = plan.initial_delay.filter(|_| last.is_none()).unwrap_or(delay);
+        Some(later(began, delay).filter(|_| is_undisturbed).map_or(first_run, |due| due.min(first_run)))
     }
 }
 
-/// `None` for a time that is still due.
-fn debt(time: &OwedTime, is_cleared: bool) -> Option<Debt> {
-    let reason = match time.outcome? {
-        RunOutcome::Paused => Reason::Paused,
-        RunOutcome::Failed => Reason::Failed,
-        RunOutcome::TimedOut => Reason::TimedOut,
-        RunOutcome::Abandoned => Reason::Abandoned,
-        RunOutcome::Cancelled => Reason::Cancelled,
-        RunOutcome::Missed => Reason::Missed,
-        // Also a repair in progress, whose end will set the reason.
+fn debt(time: &OwedTime, is_cleared: bool) -> Debt {
+    let reason = match time.outcome {
+        Some(RunOutcome::Paused) => Reason::Paused,
+        Some(RunOutcome::Failed) => Reason::Failed,
+        Some(RunOutcome::TimedOut) => Reason::TimedOut,
+        Some(RunOutcome::Abandoned) => Reason::Abandoned,
+        Some(RunOutcome::Cancelled) => Reason::Cancelled,
+        Some(RunOutcome::Missed) => Reason::Missed,
+        // Also an attempt whose end was lost, and a repair in progress, whose end will set the reason.
         _ => Reason::Interrupted,
     };
-    Some(Debt { reason, is_cleared, is_uncertain: time.is_uncertain })
+    Debt { reason, is_cleared, is_uncertain: time.is_uncertain }
 }

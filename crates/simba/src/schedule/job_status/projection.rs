@@ -5,7 +5,7 @@ use std::time::Duration;
 use simba_backend::{FencingToken, PlannedInstant};
 use simba_core::{
     job::{AlertKind, Job},
-    schedule::{Calendar, Missed, Pause},
+    schedule::{Calendar, Missed, Pause, RunOutcome},
 };
 use simba_parse::When;
 
@@ -60,16 +60,20 @@ impl Status {
 /// From when a success is overdue, if the oldest run that should start has this time. Unlike the lateness of
 /// that run, this includes a failure, and only a success or a pause postpones it.
 fn due(job: &Job<When>, oldest: Option<PlannedInstant>) -> Option<PlannedInstant> {
-    let failed = job.health.failed.and(job.health.failing_since);
+    let failed = job.health.failed.and(job.health.failing_since).map(|since| since.max(job.health.served));
     let first = oldest.into_iter().chain(failed).min()?;
+    let resumed = job.pause.as_ref().and_then(Pause::end);
+
+    // No random delay is to come for a time that was missed.
+    if job.owed.within(first..=first).iter().any(|span| RunOutcome::from(span.label.reason).is_skipped()) {
+        return resumed.max(Some(first));
+    }
 
     // A time that has passed during a success is late from its end, unless the job works through a backlog.
     let has_backlog = matches!(job.plan.options.missed, Missed::UpTo(_)) || failed.is_some();
     let served = job.health.last_success.filter(|_| !has_backlog);
     let first_start = later(job.since, job.plan.options.initial_delay.unwrap_or_default());
     let since = served.max(first_start.filter(|_| first > job.since)).map_or(first, |time| time.max(first));
-
-    let resumed = job.pause.as_ref().and_then(Pause::end);
     later(since, job.spread(first)).max(resumed)
 }
 
@@ -82,7 +86,7 @@ fn next(job: &Job<When>, now: PlannedInstant) -> Option<PlannedInstant> {
 
     let Some(delay) = job.plan.when.delay() else {
         let waiting = job.open.last().filter(|time| between(*time, now) < job.spread(*time));
-        return waiting.or_else(|| job.plan.when.next_after(now.max(job.floor).max(resumed.unwrap_or(now))));
+        return waiting.or_else(|| job.plan.when.next_after(now.max(job.cursor).max(resumed.unwrap_or(now))));
     };
 
     // The leader counts delays during a pause too.

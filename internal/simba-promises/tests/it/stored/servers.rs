@@ -56,10 +56,12 @@ async fn many_names_are_acquired_by_the_functions_of_postgres() -> Done {
     let start = |part: &str| script.find(part).ok_or("a part of the script");
     let floors = &script[start("-- Token floors.")?..start("-- The fast paths of nodes")?];
     assert_eq!(server.sql("simba", &format!("{floors}{}", &script[start("-- Keyed locks.")?..])), "");
+    // Only an installer that has replaced those functions records a revision.
+    assert_eq!(server.sql("simba", "delete from simba_meta where key = 'revision'"), "");
     assert_eq!(server.sql("simba", "vacuum analyze"), "");
     // With this parameter it calls the old functions directly.
     let url = format!("{}?broadcast=off", server.url("simba"));
-    let store = open_store(&url, &StoreOptions::default())?;
+    let store = open_store(&url, &StoreOptions::default().create(false))?;
     let owner = Owner {
         node: NodeLabel::sanitized("new"),
         host: NodeLabel::sanitized("here"),

@@ -9,7 +9,7 @@ use simba::{
         conversion::{self, SideRecords},
     },
 };
-use simba_core::job::{AlertKind, AttemptId, Event, Job, Outcome, Reason, Reply, Term, step};
+use simba_core::job::{AlertKind, AttemptId, Event, Job, Kind, MAX_MARKS, Outcome, Reply, Term, step};
 
 // The kinds of differences that are not faults.
 const DISPLACED: &str = "conversion: a run that a later one has displaced before a handover is owed";
@@ -25,6 +25,13 @@ const DELAY: &str = "conversion: an `after` run is due from the end of its own d
 const BACKLOG: &str = "conversion: a backlog under last=N is late from its oldest time";
 const FAST_CLOCK: &str = "conversion: a time that only its leader's clock has reached is not due yet";
 const START_KEPT: &str = "conversion: the log has the start of an attempt that the archive lacks";
+const PASSED_ON: &str = "conversion: a run that was handed over is not waiting until its new leader says so";
+const COALESCED: &str = "conversion: a run that stands for earlier ones is late from its own time";
+const LATE_RESTART: &str = "conversion: a restart is late even if a later time was marked";
+const LATE_FAILURE: &str = "conversion: a failing job is late even if its first loss was during a success";
+const LATE_SINCE_EDIT: &str = "conversion: a run that was due before its expression was recorded can be late";
+const LOST_END: &str = "conversion: an attempt that a later one follows without its end is owed";
+const BETWEEN_MARKS: &str = "conversion: a due time before more marks than the record holds is owed";
 const CANCELLED: &str = "conversion: a cancellation that no leader has seen takes effect";
 const LATENESS: &str = "conversion: the lateness differs, on the same side of its limit";
 
@@ -105,9 +112,15 @@ impl Comparison<'_> {
         old: Option<(OwedTime, bool)>,
         new: Option<(OwedTime, bool)>,
     ) -> Option<&'static str> {
-        let (mut old, was_cleared) = old?;
+        let Some((mut old, was_cleared)) = old else {
+            return new.filter(|(time, _)| time.outcome.is_none()).and(self.delay());
+        };
         let owed = self.converted.owed.within(old.scheduled..=old.scheduled);
-        if old.outcome.is_none() && owed.iter().any(|span| span.label.reason == Reason::Displaced) {
+        let is_handed_over = self.converted.handed_over >= Some(old.scheduled);
+        if old.outcome.is_none() && self.converted.marked.len() == MAX_MARKS - 1 && !owed.is_empty() {
+            return Some(BETWEEN_MARKS);
+        }
+        if old.outcome.is_none() && is_handed_over && !owed.is_empty() {
             return Some(DISPLACED);
         }
 
@@ -128,6 +141,10 @@ impl Comparison<'_> {
         if old.needs_repair && !old.is_final && new.is_final {
             old.is_final = true;
             cause = Some(FINAL);
+        }
+        if old.outcome == Some(RunOutcome::Running) && !old.is_manual && !owed.is_empty() {
+            old.needs_repair = true;
+            cause = Some(LOST_END);
         }
         cause.filter(|_| (old, was_cleared) == (new, is_cleared))
     }
@@ -162,7 +179,7 @@ impl Comparison<'_> {
             self.compare("an entry", Some(fields(run)), kept, is_in_ledger.then_some(START_ASSUMED));
         }
 
-        let is_displaced = self.converted.owed.iter().any(|span| span.label.reason == Reason::Displaced);
+        let is_displaced = self.converted.handed_over.is_some() && !self.converted.owed.is_empty();
         self.compare(
             "the first failure",
             old.failing_since,
@@ -171,6 +188,14 @@ impl Comparison<'_> {
         );
         self.compare("the last success", old.last_success, new.last_success, None);
         self.compare("the number of failures", old.failures, new.failures, None);
+        for (node, _) in old.switches() {
+            self.compare(
+                "a switch",
+                old.is_switched_off(node),
+                self.converted.switches.is_disabled(node),
+                None,
+            );
+        }
         self.compare("the pause", &self.old.pause, &self.viewed.pause.clone(), None);
     }
 
@@ -178,16 +203,14 @@ impl Comparison<'_> {
         let old = self.old_status;
         let leader = conversion::leader(self.old);
         let new = Status::of_record(&self.viewed, leader, self.now);
-        let delay = self.converted.plan.when.delay().map(|_| DELAY);
-
         let is_newly_led = (self.old.leader.is_none() && leader.is_some()).then_some(NEW_TERM);
-        let has_just_run = self.now.saturating_since(self.viewed.health.idle_since)
-            <= new.overdue_after + self.converted.plan.options.spread;
+
         let cause = match (old.state, new.state) {
             (State::NoLeader, _) => is_newly_led,
             (_, State::NoLeader) => self.old.history.moved().map(|_| MOVE),
-            (State::Overdue, _) if !old.is_hung && has_just_run => Some(LATE_SINCE_LAST_RUN),
-            (State::Overdue, State::Waiting) => delay,
+            (State::Waiting, State::Ok) if self.old.history.waiting().is_none() => Some(PASSED_ON),
+            (State::Overdue, _) if !old.is_hung => self.why_not_late(),
+            (_, State::Overdue) if !new.is_hung => self.why_late(),
             _ => None,
         };
         self.compare("the state", old.state, new.state, cause);
@@ -195,15 +218,46 @@ impl Comparison<'_> {
         self.compare("hung", old.is_hung, new.is_hung, None);
         self.compare("the failures", old.failures, new.failures, None);
         self.compare("the last failure", old.last_failure, new.last_failure, None);
-
-        self.compare("the next run", old.next, new.next, is_newly_led.or(delay));
+        self.compare("the next run", old.next, new.next, is_newly_led.or(self.delay()));
 
         let is_late = |status: Status| status.overdue > status.overdue_after;
-        let has_backlog =
-            matches!(self.converted.plan.options.missed, Missed::UpTo(_)) && new.overdue > old.overdue;
-        let cause =
-            (is_late(old) == is_late(new)).then_some(LATENESS).or(delay).or(has_backlog.then_some(BACKLOG));
+        let cause = match (is_late(old), is_late(new)) {
+            (true, false) => self.why_not_late(),
+            (false, true) => self.why_late(),
+            _ => Some(LATENESS),
+        };
         self.compare("the lateness", old.overdue, new.overdue, cause);
+    }
+
+    fn delay(&self) -> Option<&'static str> {
+        self.converted.plan.when.delay().map(|_| DELAY)
+    }
+
+    /// Why only the old view may find a run late.
+    fn why_not_late(&self) -> Option<&'static str> {
+        let job = &self.viewed;
+        let allowed = self.old_status.overdue_after + job.plan.options.spread;
+        match () {
+            () if job.floor > self.now => Some(FAST_CLOCK),
+            () if self.now.saturating_since(job.health.idle_since) <= allowed => Some(LATE_SINCE_LAST_RUN),
+            () if job.run.as_ref().is_some_and(|run| run.kind == Kind::Scheduled) => Some(COALESCED),
+            () => self.delay(),
+        }
+    }
+
+    /// Why only the record may find a run late.
+    fn why_late(&self) -> Option<&'static str> {
+        let job = &self.viewed;
+        let is_passed_on =
+            self.old.history.wait_passed_on.is_some_and(|at| self.now.saturating_since(at).as_secs() < 60);
+        match () {
+            () if job.restart.is_some() => Some(LATE_RESTART),
+            () if job.health.failed.is_some() => Some(LATE_FAILURE),
+            () if is_passed_on => Some(PASSED_ON),
+            () if job.open.first().is_some_and(|time| time <= job.since) => Some(LATE_SINCE_EDIT),
+            () if matches!(job.plan.options.missed, Missed::UpTo(_)) => Some(BACKLOG),
+            () => self.delay(),
+        }
     }
 
     fn size(&mut self) {
@@ -255,32 +309,33 @@ impl Comparison<'_> {
         }
     }
 
-    /// The alerts that the conversion and the first check add have a cause in the old view.
+    /// The alerts that the conversion and the first check add have a cause in the old view, and a job that is
+    /// failing or late has had one.
     fn first_alerts(&mut self) {
         let watch = Event::Watch { ended: self.ended, remind_after: None };
-        let watched = step(Some(&self.converted), self.now, &watch).0.unwrap();
+        let outbox = step(Some(&self.converted), self.now, &watch).0.unwrap().outbox;
         let status = self.old_status;
+        let is_late = status.overdue > status.overdue_after;
 
-        let added = watched.outbox.alerts.iter().filter(|alert| alert.at == self.now);
-        for kind in Vec::from_iter(added.map(|alert| alert.kind)) {
-            let has_cause = match kind {
-                AlertKind::Failing => status.failures > 0,
-                AlertKind::Overdue => status.overdue > status.overdue_after,
-                AlertKind::Hung => status.is_hung,
-                AlertKind::Recovered => status.failures == 0 && status.overdue <= status.overdue_after,
+        let now = self.now;
+        for alert in outbox.alerts.iter().filter(|alert| alert.at == now) {
+            let (has_cause, why_not) = match alert.kind {
+                AlertKind::Failing => (status.failures > 0, None),
+                AlertKind::Overdue => (is_late, self.why_late()),
+                AlertKind::Hung => (status.is_hung, None),
+                AlertKind::Recovered if status.failures > 0 => (false, None),
+                AlertKind::Recovered => (!is_late, self.why_not_late()),
             };
-            self.compare(&format!("the cause of {kind:?}"), has_cause, true, None);
+            self.compare(&format!("the cause of {:?}", alert.kind), has_cause, true, why_not);
         }
 
-        let is_late = status.overdue > status.overdue_after;
-        let has_failed = status.failures > 0
-            && self.old.history.runs.iter().any(|run| {
-                run.has_failed()
-                    && run.outcome != RunOutcome::Interrupted
-                    && Some(run.scheduled) >= self.old.history.failing_since
-            });
-        if (is_late || has_failed) && status.state != State::Paused {
-            self.compare("the trouble", true, watched.outbox.trouble().is_some(), None);
+        let history = &self.old.history;
+        let is_final = |run: &Run| run.has_failed() && run.outcome != RunOutcome::Interrupted && !run.manual;
+        let is_recent = |run: &&Run| history.failing_since.is_some_and(|since| run.scheduled >= since);
+        if status.failures > 0 && history.runs.iter().filter(is_recent).any(is_final) {
+            self.compare("the alert of a failure", true, outbox.trouble().is_some(), None);
+        } else if is_late {
+            self.compare("the alert of a late run", true, outbox.trouble().is_some(), self.why_not_late());
         }
     }
 }

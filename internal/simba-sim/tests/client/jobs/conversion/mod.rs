@@ -35,16 +35,6 @@ fn compare(scene: &Scene, job: &ScheduleRecord) {
     {
         scene.note(difference.cause.unwrap_or(UNEXPLAINED), format_args!("{}", difference.text));
         if difference.cause.is_none() {
-            eprintln!("DIFF {} {} {}", job.name, scene.now(), difference.text);
-            let mut h = job.history.clone();
-            h.runs.truncate(4);
-            eprintln!(
-                "CTX leader={} {:?} {:?} {}",
-                job.leader.is_some(),
-                job.pause,
-                job.last,
-                serde_json::to_string(&h).unwrap()
-            );
             scene.site.state().violate(format!(
                 "{UNEXPLAINED}: {} at {}: {}",
                 job.name,
