@@ -291,12 +291,24 @@ impl Comparison<'_> {
                 .0
                 .unwrap();
 
-            let could_start =
-                old.get(&run.scheduled).map_or(run.when.delay().is_some(), |(time, _)| !time.is_final);
+            let could_start = old
+                .get(&run.scheduled)
+                .map_or(run.when.delay().is_some() || self.is_due_but_cut(run.scheduled), |(time, _)| {
+                    !time.is_final
+                });
             self.compare(&format!("whether {:?} can start", run.scheduled), could_start, true, None);
             times.push(run.scheduled);
         }
         times
+    }
+
+    /// The old list has only the latest 1,000 times that are due.
+    fn is_due_but_cut(&self, time: PlannedInstant) -> bool {
+        let history = &self.old.history;
+        Some(time) <= self.old_list.cut_until
+            && self.old.last.is_none_or(|last| last.at < time)
+            && history.runs.iter().all(|run| run.manual || run.last_time() < time)
+            && history.successes().all(|success| success != time)
     }
 
     fn cancellation(&mut self, cancelled: Job<When>) {
