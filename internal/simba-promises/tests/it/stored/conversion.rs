@@ -17,10 +17,11 @@ pub(super) async fn keeps_every_job(inspector: &Inspector) -> Done {
         let [alert, cancel] =
             [&alert, &cancel].map(|record| record.as_ref().map(|record| record.text.as_str()));
 
-        // Just after its last run, and long after the dump.
-        let last_start = job.history.runs.iter().filter_map(|run| run.started).max();
-        let soon = last_start.and_then(|start| PlannedInstant::from_millis(start.as_millis() + 5_000));
-        for now in soon.into_iter().chain([inspector.wall_clock()]) {
+        // Just after its last run, and three days later.
+        let starts = job.history.runs.iter().filter_map(|run| run.started);
+        let planned = job.history.plan.iter().map(|plan| plan.since).chain(job.last.map(|last| last.at));
+        let last = starts.chain(planned).max().unwrap_or_default().as_millis();
+        for now in [5_000, 260_000_000].into_iter().filter_map(|by| PlannedInstant::from_millis(last + by)) {
             let found = differences::find(&job, SideRecords { alert, cancel }, &routes, now);
             let unexplained = found.iter().filter(|difference| difference.cause.is_none());
             faults.extend(

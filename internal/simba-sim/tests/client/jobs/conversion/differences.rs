@@ -32,6 +32,7 @@ const LATE_FAILURE: &str = "conversion: a failing job is late even if its first 
 const LATE_SINCE_EDIT: &str = "conversion: a run that was due before its expression was recorded can be late";
 const LOST_END: &str = "conversion: an attempt that a later one follows without its end is owed";
 const BETWEEN_MARKS: &str = "conversion: a due time before more marks than the record holds is owed";
+const OPEN_BUT_CUT: &str = "conversion: a waiting run before the latest 1,000 is open, but not listed";
 const CANCELLED: &str = "conversion: a cancellation that no leader has seen takes effect";
 const LATENESS: &str = "conversion: the lateness differs, on the same side of its limit";
 
@@ -126,6 +127,11 @@ impl Comparison<'_> {
 
         if old.outcome.is_none() && new.is_none() && old.scheduled > self.now {
             return Some(FAST_CLOCK);
+        }
+
+        let is_open = !self.viewed.open.within(old.scheduled..=old.scheduled).is_empty();
+        if new.is_none() && is_open && Some(old.scheduled) <= self.old_list.cut_until {
+            return Some(OPEN_BUT_CUT);
         }
 
         let (new, is_cleared) = new?;
