@@ -9,7 +9,7 @@ use simba_backend::{FencingToken, LeaseName, NodeLabel, PlannedInstant};
 use super::time::NEVER;
 use crate::{
     data::{millis, required_millis},
-    schedule::{Expression, Missed, Retries},
+    schedule::{Expression, Missed},
 };
 
 /// The definition of a job.
@@ -53,14 +53,6 @@ pub struct Options {
     pub lock: Option<LeaseName>,
     /// A short hash of the whole definition, with which standbys compare theirs.
     pub definition: Option<String>,
-}
-
-impl Options {
-    /// Sets both options of retries.
-    pub const fn set_retries(&mut self, retries: Retries) {
-        self.retries = retries.limit;
-        self.retry_delay = retries.delay;
-    }
 }
 
 impl<E: Expression> Plan<E> {

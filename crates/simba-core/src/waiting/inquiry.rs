@@ -12,8 +12,8 @@
 //! | the reply has | the candidates |
 //! |---|---|
 //! | the known term, or the known session and version | wait as after a refusal |
-//! | the known session with another version | read their own names at once |
-//! | anything else, or nothing | try at once |
+//! | the known session with another version | read their own names immediately |
+//! | anything else, or nothing | try immediately |
 //!
 //! Only the normal retry is replaced. A notification, a poll and the owner's expiry cause an attempt, also
 //! while an inquiry is in flight. No reply can begin a term, so a wrong one costs time only.

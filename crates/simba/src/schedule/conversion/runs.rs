@@ -36,7 +36,7 @@ impl Old<'_> {
     }
 
     /// The retry that follows this attempt. One that a later term has claimed may have started, so its run
-    /// counts as in progress, and the next leader interrupts it.
+    /// is treated as in progress, and the next leader interrupts it.
     fn retry(&self, run: &Run) -> Option<Retry> {
         let is_unclaimed = self.account.calendar().delay().is_some()
             || self.history.unclaimed_retry(self.record.last_claim()).is_some();
