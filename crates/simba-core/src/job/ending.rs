@@ -133,7 +133,9 @@ impl<E: Expression> Job<E> {
         self.log.add(Entry::of(&run, outcome.into()));
         self.requests.finish(&run, outcome);
         self.health.idle_since = now;
-        self.health.late.take_if(|late| *late == run.scheduled);
+        if self.first_unserved() != Some(run.scheduled) {
+            self.health.late.take_if(|late| *late == run.scheduled);
+        }
         run.retry = None;
         run.report.output = None;
 
@@ -195,8 +197,8 @@ impl<E: Expression> Job<E> {
     fn fail_manually(&mut self, now: PlannedInstant, run: &Run<E>, reason: Reason) {
         if run.kind != Kind::Trigger {
             let owed = self.owed.take(run.scheduled..=run.scheduled);
-            let debt =
-                |old: Debt| Debt { is_uncertain: old.is_uncertain || run.is_uncertain, ..reason.into() };
+            let is_uncertain = |old: Debt| old.is_uncertain || run.is_uncertain;
+            let debt = |old| Debt { reason, is_cleared: false, is_uncertain: is_uncertain(old), ..old };
             self.owed.add(owed.relabelled(debt));
         }
 
@@ -288,8 +290,6 @@ impl<E: Expression> Job<E> {
     /// open time, so its lateness counts from here.
     pub(super) fn first_unserved(&self) -> Option<PlannedInstant> {
         let unserved = self.owed.within(self.health.served.just_after()..=NEVER);
-        let missed =
-            unserved.iter().find(|span| matches!(span.label.reason, Reason::Missed | Reason::Displaced));
-        missed.map(|span| span.first)
+        unserved.iter().find(|span| span.label.is_late).map(|span| span.first)
     }
 }

@@ -72,26 +72,35 @@ pub struct Debt {
     pub is_cleared: bool,
     /// Whether its work may be done already.
     pub is_uncertain: bool,
+    /// Whether it makes the job overdue. A repair that fails changes the reason, but not this.
+    pub is_late: bool,
 }
 
-/// A debt as it is stored.
-type Row = (Reason, bool, bool);
+/// A debt as it is stored. A record can have 120 of them, so the flags are the bits of one digit.
+type Row = (Reason, u8);
+
+const CLEARED: u8 = 1;
+const UNCERTAIN: u8 = 2;
+const LATE: u8 = 4;
 
 impl From<Row> for Debt {
-    fn from((reason, is_cleared, is_uncertain): Row) -> Self {
-        Self { reason, is_cleared, is_uncertain }
+    fn from((reason, flags): Row) -> Self {
+        let has = |flag: u8| flags & flag != 0;
+        Self { reason, is_cleared: has(CLEARED), is_uncertain: has(UNCERTAIN), is_late: has(LATE) }
     }
 }
 
 impl From<Debt> for Row {
     fn from(debt: Debt) -> Self {
-        (debt.reason, debt.is_cleared, debt.is_uncertain)
+        let flags = [(debt.is_cleared, CLEARED), (debt.is_uncertain, UNCERTAIN), (debt.is_late, LATE)];
+        (debt.reason, flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).sum())
     }
 }
 
 impl From<Reason> for Debt {
     fn from(reason: Reason) -> Self {
-        Self { reason, is_cleared: false, is_uncertain: false }
+        let is_late = matches!(reason, Reason::Missed | Reason::Displaced);
+        Self { reason, is_cleared: false, is_uncertain: false, is_late }
     }
 }
 

@@ -279,7 +279,7 @@ fn check_repair(change: &Change<'_>, time: Time, wanted: Wanted) {
         (change.before.contains(&time) || change.arrived.contains(&time)) && Some(time) <= change.new.cut;
     assert!(!listed.is_empty() || was_cut, "a repair starts what is not owed");
 
-    for Debt { reason, is_cleared, is_uncertain } in listed.iter().map(|span| span.label) {
+    for Debt { reason, is_cleared, is_uncertain, .. } in listed.iter().map(|span| span.label) {
         let is_forced = matches!(wanted, Wanted::Repair { if_cleared: true, .. });
         assert!(!is_cleared || is_forced, "a cleared run is repaired");
 

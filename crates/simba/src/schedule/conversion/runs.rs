@@ -70,15 +70,24 @@ impl Old<'_> {
         )
     }
 
+    /// The ledger has no start, and the run may have waited for long. So it hangs only once its earliest
+    /// possible start is too long ago for any run.
+    fn assumed_start(&self, run: &Run) -> PlannedInstant {
+        let facts = self.record.facts();
+        if self.now < facts.hangs_at(run, self.now) {
+            return self.now;
+        }
+
+        let elected = earlier(self.now, facts.led_for.unwrap_or_default());
+        self.history.runs.iter().map(end).fold(elected, Ord::max)
+    }
+
     fn run(&self, job: &Job<When>, run: &Run, retry: Option<Retry>) -> job::Run<When> {
         let Entry { kind, report, .. } = entry(run);
         let retries = run.pending_retry.map_or(run.retries(), |retry| retry.done);
         let is_settled = !run.manual && self.account.has_succeeded(run.scheduled);
 
-        // The ledger has no start. The run may have waited for its leader, or for the run before it.
-        let elected = earlier(self.now, self.record.facts().led_for.unwrap_or_default());
-        let started =
-            run.started.unwrap_or_else(|| self.history.runs.iter().map(end).fold(elected, Ord::max));
+        let started = run.started.unwrap_or_else(|| self.assumed_start(run));
 
         job::Run {
             scheduled: run.scheduled,

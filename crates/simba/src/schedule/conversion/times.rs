@@ -41,8 +41,8 @@ impl Old<'_> {
             time.outcome.is_none() || (time.is_manual && !time.needs_repair && time.scheduled > self.cursor())
         };
         let (due, owed): (Vec<_>, Vec<_>) = times.into_iter().partition(|(time, _)| is_due(time));
-        job.owed
-            .add(self.spans(owed.iter().map(|(time, is_cleared)| (time.scheduled, debt(time, *is_cleared)))));
+        let debts = owed.iter().map(|(time, is_cleared)| (time.scheduled, self.debt(time, *is_cleared)));
+        job.owed.add(self.spans(debts));
 
         // No leader would enter a time that waits under an earlier expression, or after a delay.
         let due = Vec::from_iter(due.iter().map(|(time, _)| time.scheduled));
@@ -156,18 +156,27 @@ impl Old<'_> {
         let delay = plan.initial_delay.filter(|_| last.is_none()).unwrap_or(delay);
         Some(later(began, delay).filter(|_| is_undisturbed).map_or(first_run, |due| due.min(first_run)))
     }
-}
 
-fn debt(time: &OwedTime, is_cleared: bool) -> Debt {
-    let reason = match time.outcome {
-        Some(RunOutcome::Paused) => Reason::Paused,
-        Some(RunOutcome::Failed) => Reason::Failed,
-        Some(RunOutcome::TimedOut) => Reason::TimedOut,
-        Some(RunOutcome::Abandoned) => Reason::Abandoned,
-        Some(RunOutcome::Cancelled) => Reason::Cancelled,
-        Some(RunOutcome::Missed) => Reason::Missed,
-        // Also an attempt whose end was lost, and a repair in progress, whose end will set the reason.
-        _ => Reason::Interrupted,
-    };
-    Debt { reason, is_cleared, is_uncertain: time.is_uncertain }
+    fn debt(&self, time: &OwedTime, is_cleared: bool) -> Debt {
+        let reason = match time.outcome {
+            Some(RunOutcome::Paused) => Reason::Paused,
+            Some(RunOutcome::Failed) => Reason::Failed,
+            Some(RunOutcome::TimedOut) => Reason::TimedOut,
+            Some(RunOutcome::Abandoned) => Reason::Abandoned,
+            Some(RunOutcome::Cancelled) => Reason::Cancelled,
+            Some(RunOutcome::Missed) => Reason::Missed,
+            // Also an attempt whose end was lost, and a repair in progress, whose end will set the reason.
+            _ => Reason::Interrupted,
+        };
+
+        // The old list shows only the outcome of a repair.
+        let mut entries = self.history.runs.iter().filter(|run| !run.manual && run.covers(time.scheduled));
+        let was_missed = time.is_manual && entries.all(|run| run.outcome == RunOutcome::Missed);
+        Debt {
+            reason,
+            is_cleared,
+            is_uncertain: time.is_uncertain,
+            is_late: reason == Reason::Missed || was_missed,
+        }
+    }
 }

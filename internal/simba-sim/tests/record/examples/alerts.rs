@@ -191,3 +191,15 @@ fn a_new_route_gets_a_problem_that_lasts_and_none_that_is_over() {
     story.run("2 03:00");
     assert_eq!(story.send("2 04:00", &take("callback")), Reply::Alerts(None));
 }
+
+#[test]
+fn a_missed_run_stays_late_after_its_repair_has_failed() {
+    let mut story = Story::nightly(|options| options.missed = Missed::Skip);
+    story.take_over("1 03:30").watch("1 03:30");
+    story.ask("1 04:00", repair(at("1 03:00")));
+    assert_eq!(story.fail("1 04:00"), Some(at("1 03:00")));
+
+    let problem = story.job.problem(at("1 05:00"), story.ended(true));
+    assert_eq!(problem.map(|problem| (problem.kind, problem.scheduled)), Some((Overdue, at("1 03:00"))));
+    assert_eq!(story.alerts_at(["1 05:00"]), [vec![Overdue, Failing]], "it is not reported again");
+}
