@@ -1,6 +1,6 @@
-//! The cases that the rules do not judge. Each rests on a limit in `docs/explanation/guarantees.md`,
-//! in the rules of schedules and alerts or in their edge cases, or on events that are too close to tell their
-//! order, and each is counted.
+//! The cases that the rules do not judge. Each rests on a limit in `docs/explanation/guarantees.md`, in the
+//! rules of schedules and alerts, in their edge cases or in `docs/contributing/rare-cases.md`, or on events
+//! that are too close to tell their order. Each is counted.
 //!
 //! A scheduled time is *exempt* if both results are right. For example, a job with `missed = "skip"` may or
 //! may not run a time that comes within a second of a takeover. The other rules can *excuse* a case that the
