@@ -66,9 +66,7 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
     let simba = connect(url, &StoreOptions::default(), &stored["identity"]).await?;
     let inspector = simba.inspect().limit(LIMIT);
     has_leases(&inspector, stored).await?;
-    if matches!(kind, "sqlite" | "redis") {
-        conversion::keeps_every_job(&inspector).await?;
-    }
+    conversion::keeps_every_job(&inspector).await?;
     if since(V0_2_0).iter().any(|later| later == commit) {
         reports::are_the_same(commit, kind, url)?;
     }

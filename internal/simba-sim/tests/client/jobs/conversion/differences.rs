@@ -1,11 +1,11 @@
 //! Compares the views of a job with those of its converted record. The dumps of the releases use it too.
 
-use std::{collections::BTreeMap, fmt::Debug, num::NonZeroU32};
+use std::{collections::BTreeMap, fmt::Debug, num::NonZeroU32, time::Duration};
 
 use simba::{
     FencingToken, PlannedInstant,
     schedule::{
-        Missed, OwedList, OwedTime, Run, RunOutcome, ScheduleRecord, State, Status, When,
+        History, Missed, OwedList, OwedTime, Pause, Run, RunOutcome, ScheduleRecord, State, Status, When,
         conversion::{self, SideRecords},
     },
 };
@@ -13,9 +13,9 @@ use simba_core::job::{AlertKind, AttemptId, Event, Job, Kind, MAX_MARKS, Outcome
 
 // The kinds of differences that are not faults.
 const DISPLACED: &str = "conversion: a run that a later one has displaced before a handover is owed";
+const PUSHED_OUT: &str = "conversion: the entry for displaced runs pushes the oldest one out of a full log";
 const START_FORGOTTEN: &str = "conversion: the start of an attempt that has left the log is not kept";
-const START_ASSUMED: &str =
-    "conversion: an attempt that only the ledger has gets its earliest possible start";
+const START_ASSUMED: &str = "conversion: an attempt that only the ledger has gets a start";
 const FINAL: &str = "conversion: an interruption that the last leader would not restart is final";
 const NEW_TERM: &str =
     "conversion: a run shows its leader, even if that was elected after the lease was read";
@@ -34,6 +34,14 @@ const LOST_END: &str = "conversion: an attempt that a later one follows without 
 const BETWEEN_MARKS: &str = "conversion: a due time before more marks than the record holds is owed";
 const OPEN_BUT_CUT: &str = "conversion: a waiting run before the latest 1,000 is open, but not listed";
 const CANCELLED: &str = "conversion: a cancellation that no leader has seen takes effect";
+const CATCH_UP: &str = "conversion: a run that has waited for a success stays late while it runs";
+const INITIAL_DELAY: &str = "conversion: no run is late during the initial delay of the first leader";
+const UNFINISHED_CLAIM: &str = "conversion: a failure is final even if its claim is not finished yet";
+const AFTER_MARK: &str = "conversion: a time that has passed before a mark is late from that mark";
+const UNRECORDED: &str = "conversion: a wait that no leader has recorded does not make the next run late";
+const ACROSS_PAUSE: &str = "conversion: a run that began before a pause is late from the end of the pause";
+const NO_SPREAD: &str = "conversion: a missed time is late without its random delay";
+const INHERITED: &str = "conversion: the next run is one that waits under an earlier expression";
 const LATENESS: &str = "conversion: the lateness differs, on the same side of its limit";
 
 pub(crate) struct Difference {
@@ -114,7 +122,13 @@ impl Comparison<'_> {
         new: Option<(OwedTime, bool)>,
     ) -> Option<&'static str> {
         let Some((mut old, was_cleared)) = old else {
-            return new.filter(|(time, _)| time.outcome.is_none()).and(self.delay());
+            let (new, _) = new?;
+            let was_cut = Some(new.scheduled) <= self.old_list.cut_until.min(self.converted.handed_over);
+            return match new.outcome {
+                Some(RunOutcome::Missed) if was_cut => Some(DISPLACED),
+                Some(_) => None,
+                None => self.delay(),
+            };
         };
         let owed = self.converted.owed.within(old.scheduled..=old.scheduled);
         let is_handed_over = self.converted.handed_over >= Some(old.scheduled);
@@ -148,6 +162,14 @@ impl Comparison<'_> {
             old.is_final = true;
             cause = Some(FINAL);
         }
+        let is_claimed = self.old.last.is_some_and(|last| last.at == old.scheduled && !last.is_over);
+        if is_claimed
+            && matches!(old.outcome, Some(RunOutcome::Failed | RunOutcome::TimedOut))
+            && !old.is_final
+        {
+            (old.is_final, old.needs_repair) = (true, true);
+            cause = Some(UNFINISHED_CLAIM);
+        }
         if old.outcome == Some(RunOutcome::Running) && !old.is_manual && !owed.is_empty() {
             old.needs_repair = true;
             cause = Some(LOST_END);
@@ -179,13 +201,17 @@ impl Comparison<'_> {
             )
         };
 
-        for run in old.runs.iter().filter(|run| !old.is_no_longer_owed(run)) {
+        let is_displaced = self.converted.handed_over.is_some() && !self.converted.owed.is_empty();
+        for (at, run) in old.runs.iter().filter(|run| !old.is_no_longer_owed(run)).enumerate() {
             let kept = new.runs.iter().map(fields).find(|kept| *kept == fields(run));
-            let is_in_ledger = run.started.is_none() && run.outcome == RunOutcome::Running;
-            self.compare("an entry", Some(fields(run)), kept, is_in_ledger.then_some(START_ASSUMED));
+            let cause = match () {
+                () if run.started.is_none() && run.outcome == RunOutcome::Running => Some(START_ASSUMED),
+                () if is_displaced && at + 1 >= History::KEPT => Some(PUSHED_OUT),
+                () => None,
+            };
+            self.compare("an entry", Some(fields(run)), kept, cause);
         }
 
-        let is_displaced = self.converted.handed_over.is_some() && !self.converted.owed.is_empty();
         self.compare(
             "the first failure",
             old.failing_since,
@@ -224,12 +250,16 @@ impl Comparison<'_> {
         self.compare("hung", old.is_hung, new.is_hung, None);
         self.compare("the failures", old.failures, new.failures, None);
         self.compare("the last failure", old.last_failure, new.last_failure, None);
-        self.compare("the next run", old.next, new.next, is_newly_led.or(self.delay()));
+        let is_ahead = old.next.is_some_and(|next| next <= self.viewed.cursor && next > self.now);
+        let is_inherited = new.next.is_some_and(|next| next <= self.viewed.since);
+        let cause = is_ahead.then_some(FAST_CLOCK).or(is_inherited.then_some(INHERITED));
+        let cause = is_newly_led.or(self.delay()).or(cause);
+        self.compare("the next run", old.next, new.next, cause);
 
         let is_late = |status: Status| status.overdue > status.overdue_after;
         let cause = match (is_late(old), is_late(new)) {
-            (true, false) => self.why_not_late(),
-            (false, true) => self.why_late(),
+            (true, false) => self.why_not_late().or(self.why_shown_lower()),
+            (false, true) => self.why_late().or(self.why_shown_higher(new.overdue)),
             _ => Some(LATENESS),
         };
         self.compare("the lateness", old.overdue, new.overdue, cause);
@@ -239,12 +269,40 @@ impl Comparison<'_> {
         self.converted.plan.when.delay().map(|_| DELAY)
     }
 
+    /// This and the next explain only the figure that is shown, not a state or an alert.
+    fn why_shown_lower(&self) -> Option<&'static str> {
+        let job = &self.viewed;
+        let allowed = self.old_status.overdue_after + job.plan.options.spread;
+        let is_recent = |time: PlannedInstant| self.now.saturating_since(time) <= allowed;
+        let is_unrecorded = |run: &Run| run.started.is_none() && !run.outcome.is_skipped();
+        match () {
+            () if job.health.last_success.is_some_and(is_recent) => Some(AFTER_MARK),
+            () if self.old.history.runs.first().is_some_and(is_unrecorded) => Some(UNRECORDED),
+            () => None,
+        }
+    }
+
+    fn why_shown_higher(&self, shown: Duration) -> Option<&'static str> {
+        let job = &self.viewed;
+        let running = job.run.as_ref().filter(|run| run.kind == Kind::Scheduled).map(|run| run.scheduled);
+        let resumed = job.pause.as_ref().and_then(Pause::end);
+        let is_missed = job.owed.iter().any(|span| span.label.is_late);
+        match () {
+            () if running.is_some_and(|time| time <= job.since) => Some(LATE_SINCE_EDIT),
+            () if running.is_some_and(|time| Some(time) <= resumed) => Some(ACROSS_PAUSE),
+            () if is_missed && shown <= self.old_status.overdue + job.plan.options.spread => Some(NO_SPREAD),
+            () => None,
+        }
+    }
+
     /// Why only the old view may find a run late.
     fn why_not_late(&self) -> Option<&'static str> {
         let job = &self.viewed;
         let allowed = self.old_status.overdue_after + job.plan.options.spread;
+        let first_start = job.plan.options.initial_delay.map(|delay| delay + allowed);
         match () {
             () if job.floor > self.now => Some(FAST_CLOCK),
+            () if Some(self.now.saturating_since(job.since)) <= first_start => Some(INITIAL_DELAY),
             () if self.now.saturating_since(job.health.idle_since) <= allowed => Some(LATE_SINCE_LAST_RUN),
             () if job.run.as_ref().is_some_and(|run| run.kind == Kind::Scheduled) => Some(COALESCED),
             () => self.delay(),
@@ -256,8 +314,12 @@ impl Comparison<'_> {
         let job = &self.viewed;
         let is_passed_on =
             self.old.history.wait_passed_on.is_some_and(|at| self.now.saturating_since(at).as_secs() < 60);
+        let scheduled_run = job.run.as_ref().filter(|run| run.kind == Kind::Scheduled);
         match () {
             () if job.restart.is_some() => Some(LATE_RESTART),
+            () if scheduled_run.is_some_and(|run| Some(run.scheduled) <= job.health.last_success) => {
+                Some(CATCH_UP)
+            }
             () if job.health.failed.is_some() => Some(LATE_FAILURE),
             () if is_passed_on => Some(PASSED_ON),
             () if job.open.first().is_some_and(|time| time <= job.since) => Some(LATE_SINCE_EDIT),
