@@ -1,8 +1,6 @@
 //! The statements of the fenced writers, and what their results mean. Python executes them on the program's
 //! own connection.
 
-use std::convert::Infallible;
-
 use pyo3::prelude::*;
 use simba::FencingToken;
 use simba_sql::{
@@ -18,7 +16,7 @@ enum Dialect {
     Sqlite,
 }
 
-fn failed(error: FenceError<Infallible>) -> PyErr {
+fn failed(error: FenceError<!>) -> PyErr {
     raise("FenceError", (error.to_string(),))
 }
 

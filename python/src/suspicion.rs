@@ -1,7 +1,6 @@
 //! Logs a wait that lasts behind a holder in its own process, because that may be a deadlock.
 
 use std::{
-    convert::Infallible,
     future::pending,
     sync::{
         Arc,
@@ -56,7 +55,7 @@ impl Suspicion {
         self.0.send_replace(suspect);
     }
 
-    pub(crate) fn warn_if_it_lasts(&self) -> impl Future<Output = Infallible> + use<> {
+    pub(crate) fn warn_if_it_lasts(&self) -> impl Future<Output = !> + use<> {
         let mut suspects = self.0.subscribe();
 
         async move {

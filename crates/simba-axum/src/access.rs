@@ -1,7 +1,6 @@
 //! Who may see the web UI, the metrics and the JSON endpoints.
 
 use std::{
-    convert::Infallible,
     fmt,
     net::{IpAddr, Ipv4Addr},
     sync::Arc,
@@ -67,7 +66,7 @@ impl Access {
         L::Service: Service<
                 Request,
                 Response: IntoResponse + 'static,
-                Error: Into<Infallible> + 'static,
+                Error: Into<!> + 'static,
                 Future: Send + 'static,
             > + Clone
             + Send

@@ -71,7 +71,7 @@ impl Dialog {
 }
 
 pub(crate) fn last_attempt(job: &JobState, started: Option<PlannedInstant>) -> String {
-    started.map(|at| format!(" The last attempt started at {}.", job.exact_time(at))).unwrap_or_default()
+    started.map_or_default(|at| format!(" The last attempt started at {}.", job.exact_time(at)))
 }
 
 pub(crate) fn is_running(time: &OwedTime) -> bool {

@@ -72,7 +72,7 @@ pub(crate) fn vacancies(
     now: &Scan,
     ends: &[End<'_>],
 ) -> BTreeMap<String, Vacancy> {
-    let mut all = earlier.map(|(before, _)| before.vacancies.clone()).unwrap_or_default();
+    let mut all = earlier.map_or_default(|(before, _)| before.vacancies.clone());
     // Jobs and partitions have problems of their own, and a released key leaves no record.
     let counts = |scan: &Scan, lease: &LeaseRecord| {
         scan.is_plain_or_slot(lease) && !scan.is_job(&lease.name) && !lease.name.is_keyed()

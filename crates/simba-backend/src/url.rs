@@ -97,7 +97,7 @@ mod tests {
             (trim_url("\u{201c}redis://h\u{201d}"), hidden_in("sqlite:/größe/日本.db")),
             ("redis://h", None)
         );
-        let told = hidden_in("a\u{200b}b").map(|found| found.to_string()).unwrap_or_default();
+        let told = hidden_in("a\u{200b}b").map_or_default(|found| found.to_string());
         assert!(told.contains("U+200B") && told.contains("%E2%80%8B"), "{told}");
     }
 }

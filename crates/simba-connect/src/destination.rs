@@ -33,7 +33,7 @@ impl Destination {
     /// Adds a value that selects leases, such as a database. Processes of different versions compare these,
     /// so their order and form must stay.
     pub fn within(mut self, part: Option<impl Display>) -> Self {
-        self.scope.push(part.map(|part| part.to_string()).unwrap_or_default());
+        self.scope.push(part.map_or_default(|part| part.to_string()));
         self
     }
 

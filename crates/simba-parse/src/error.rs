@@ -48,7 +48,7 @@ pub enum ScheduleError {
     },
     /// No time zone has this name.
     #[error("{zone:?} is not a known time zone{}; use a name such as \"Europe/Berlin\", or \"UTC\"",
-        .near.as_ref().map_or_else(String::new, |near| format!(" (did you mean {near:?}?)")))]
+        .near.as_ref().map_or_default(|near| format!(" (did you mean {near:?}?)")))]
     Zone {
         /// The name.
         zone: Box<str>,

@@ -73,7 +73,7 @@ impl<'a> Reader<'a> {
         for (at, (key, _)) in said.iter().enumerate() {
             if !known.contains(key) {
                 let near = did_you_mean(key, known.iter().copied());
-                let near = near.map_or_else(String::new, |question| format!("; {question}"));
+                let near = near.map_or_default(|question| format!("; {question}"));
                 reader.fault(Some(at), format!("{key:?} is not one of {}{near}", known.join(", ")));
             } else if said[..at].iter().any(|(earlier, _)| earlier == key) {
                 reader.fault(Some(at), format!("{key:?} is given twice; remove one"));

@@ -111,7 +111,7 @@ impl Process {
     /// The last lines that it printed.
     #[must_use]
     pub fn log(&self) -> String {
-        let text = fs::read(&self.log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        let text = fs::read(&self.log).map(String::from_utf8_lossy_owned);
         let text = text.unwrap_or_default();
         let lines: Vec<&str> = text.lines().rev().take(30).collect();
         lines.into_iter().rev().collect::<Vec<_>>().join("\n")

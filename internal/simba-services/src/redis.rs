@@ -308,7 +308,7 @@ fn sentinel(directory: &Directory, number: u32, master: &str, password: Option<&
 fn ask_sentinel(port: u16, password: Option<&str>, command: &[&str]) -> String {
     let port = port.to_string();
     let to = [&program("redis-cli"), "-h", "127.0.0.1", "-p", &port];
-    let login = password.map_or_else(Vec::new, |password| vec!["--no-auth-warning", "-a", password]);
+    let login = password.map_or_default(|password| vec!["--no-auth-warning", "-a", password]);
     try_run(&words(&[&to[..], &login, command].concat()), None).unwrap_or_default()
 }
 

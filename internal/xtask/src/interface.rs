@@ -17,7 +17,7 @@ const KINDS: &str = "associated const constant crate enum feature field function
 
 pub(crate) fn check() -> Vec<String> {
     let report = match Command::new(COMPARE).stderr(Stdio::inherit()).output() {
-        Ok(output) if output.status.success() => String::from_utf8_lossy(&output.stdout).into_owned(),
+        Ok(output) if output.status.success() => String::from_utf8_lossy_owned(output.stdout),
         Ok(output) => return vec![format!("{COMPARE} has failed ({}); see above", output.status)],
         Err(error) => return vec![format!("cannot run {COMPARE}: {error}")],
     };

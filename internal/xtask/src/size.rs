@@ -32,7 +32,7 @@ pub(crate) fn run(since: Option<&str>) -> ExitCode {
     say!("{:16} {:>7} {:>18} {:>7}", "crate", "Rust", "other languages", since.map_or("", |_| "change"));
     for (name, Lines { rust, other }) in &now {
         let old = before.as_ref().map(|before| before.get(name).copied().unwrap_or_default());
-        let change = old.map(|old| format!("{:+}", rust + other - old.rust - old.other)).unwrap_or_default();
+        let change = old.map_or_default(|old| format!("{:+}", rust + other - old.rust - old.other));
         say!("{name:16} {rust:>7} {other:>18} {change:>7}");
     }
     ExitCode::SUCCESS
@@ -67,7 +67,7 @@ fn count(commit: Option<&str>) -> Result<BTreeMap<String, Lines>, String> {
 fn git(args: &[&str]) -> Result<String, String> {
     let output = Command::new("git").args(args).output().map_err(|error| format!("git: {error}"))?;
     if output.status.success() {
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        Ok(String::from_utf8_lossy_owned(output.stdout))
     } else {
         Err(String::from_utf8_lossy(&output.stderr).trim_end().to_owned())
     }

@@ -194,7 +194,7 @@ fn read(mut file: std::fs::File) -> std::io::Result<String> {
     let mut bytes = Vec::new();
     file.rewind()?;
     file.read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    Ok(String::from_utf8_lossy_owned(bytes))
 }
 
 /// The time of a test from its line: `test rules::a ... ok <1.234s>`.

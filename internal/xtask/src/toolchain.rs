@@ -24,7 +24,7 @@ fn is_our_rust(version: &str) -> bool {
 /// `None` if the program is missing. For a component that it lacks, rustup has a stand-in that fails.
 fn version_of(program: &str) -> Option<String> {
     let output = Command::new(program).arg("--version").output().ok()?;
-    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+    output.status.success().then(|| String::from_utf8_lossy_owned(output.stdout))
 }
 
 pub(crate) fn is_missing(program: &str) -> bool {

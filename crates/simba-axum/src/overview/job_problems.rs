@@ -78,7 +78,7 @@ impl JobState {
         let text = match self.status.state {
             State::NoLeader => {
                 let node = history.plan.as_ref().and_then(|plan| plan.node.as_ref());
-                let last = node.map(|node| format!(" since {node} stopped leading")).unwrap_or_default();
+                let last = node.map_or_default(|node| format!(" since {node} stopped leading"));
                 let is_removed = node.is_some_and(|node| history.is_switched_off(node));
                 let step = if is_removed { "retire them if that was intended" } else { "check that host" };
                 let mut text = format!("have no leader{last}; {step}, or start them on another host");

@@ -90,7 +90,7 @@ impl Html {
         job: impl Display,
         at: Option<PlannedInstant>,
     ) -> &mut Self {
-        let time = at.map(instant).unwrap_or_default();
+        let time = at.map_or_default(instant);
         self.raw("<button type='button' class='scripted'")
             .attribute("id", format_args!("do-{action}-{job}/{time}"));
         self.attribute("data-action", action).attribute("data-job", job).attribute("data-at", time)

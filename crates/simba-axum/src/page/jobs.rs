@@ -214,9 +214,8 @@ impl Page<'_> {
 
             let late =
                 run.started.map(|started| started.as_millis().saturating_sub(run.scheduled.as_millis()));
-            html.cell("delay").text(
-                late.map(|ms| Roughly(std::time::Duration::from_millis(ms)).to_string()).unwrap_or_default(),
-            );
+            html.cell("delay")
+                .text(late.map_or_default(|ms| Roughly(std::time::Duration::from_millis(ms)).to_string()));
             html.cell("lasted").text(duration(run)).cell("owner");
             run.node.iter().for_each(|node| self.label(html, node.as_str()));
             html.cell("token").text(run.token);
@@ -271,7 +270,7 @@ fn state(html: &mut Html, fleet: &Fleet, job: &JobState) {
 }
 
 fn duration(run: &Run) -> String {
-    run.duration.map(|duration| Roughly(duration).to_string()).unwrap_or_default()
+    run.duration.map_or_default(|duration| Roughly(duration).to_string())
 }
 
 /// A bar for each run, the oldest first. A sign repeats what the colour says.

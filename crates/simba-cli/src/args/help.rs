@@ -186,7 +186,7 @@ mod tests {
     }
 
     fn check_examples(command: &Command, path: &str) {
-        let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        let help = command.get_after_help().map_or_default(ToString::to_string);
         let help = help.trim_start_matches(JOBS_FILE);
         let examples: Vec<&str> = help.lines().filter(|line| line.starts_with("  ")).collect();
         assert!(!examples.is_empty(), "`{path}` needs a row with an example in TASKS");

@@ -36,7 +36,7 @@ impl KeyArg {
             Some((family, key)) => {
                 let prefix = format!("{}{family}=", LeaseName::KEYED);
                 let key = key.to_string_lossy();
-                let listed = [&prefix, key.strip_prefix(&prefix).unwrap_or(&key)].concat();
+                let listed = [&prefix, key.trim_prefix(&prefix)].concat();
                 if listed == name.as_str() {
                     return Ok(Vec::new());
                 }

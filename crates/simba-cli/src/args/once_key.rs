@@ -52,7 +52,7 @@ impl FromStr for OnceKey {
 
         // An image is judged by its last part: the digest if it has one, or else the tag.
         let last = text.rsplit([':', '@']).next().unwrap_or_default();
-        let name = GIT_PREFIXES.iter().fold(last, |rest, prefix| rest.strip_prefix(prefix).unwrap_or(rest));
+        let name = GIT_PREFIXES.iter().fold(last, |rest, prefix| rest.trim_prefix(prefix));
         let name = name.to_ascii_lowercase();
 
         // Maven gives every build of an unreleased version the same name.

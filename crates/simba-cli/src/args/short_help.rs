@@ -77,7 +77,7 @@ fn first_sentence(flag: Arg) -> Arg {
         return flag.help("Store URL [env: SIMBA_URL]");
     }
 
-    let help = flag.get_help().map(ToString::to_string).unwrap_or_default();
+    let help = flag.get_help().map_or_default(ToString::to_string);
     let Some((first, rest)) = help.split_once(". ") else { return flag };
     match rest.find("[default: ") {
         Some(at) => flag.help(format!("{first} {}", &rest[at..])),

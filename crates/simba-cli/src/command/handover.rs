@@ -124,7 +124,7 @@ pub(crate) fn step_down(settings: &Settings, args: &StepDownArgs, format: Format
     for Answer { process, reply, .. } in answers {
         match reply {
             Ok(Reply::HandedOver { name, token }) => {
-                let token = token.map_or_else(String::new, |token| format!(", which had token {token}"));
+                let token = token.map_or_default(|token| format!(", which had token {token}"));
                 log::info(format!("process {process} has handed over {name:?}{token}"));
                 return Ok(ExitCode::SUCCESS);
             }

@@ -49,8 +49,7 @@ pub(crate) fn health(settings: &Settings, args: &HealthArgs, format: Format) -> 
             Ok(health) if !concerns(&health) => continue,
             Ok(health) => {
                 let drained = health.drained_ms.map(Duration::from_millis);
-                let drained =
-                    drained.map_or_else(String::new, |left| format!("; drained for {}", show(left)));
+                let drained = drained.map_or_default(|left| format!("; drained for {}", show(left)));
                 match &health.trouble {
                     Some(why) => problems.push(format!("process {process} for {:?}: {why}", health.name)),
                     None => log::info(format!(
@@ -74,7 +73,7 @@ pub(crate) fn health(settings: &Settings, args: &HealthArgs, format: Format) -> 
     }
 
     if processes.is_empty() {
-        let what = args.name.as_ref().map_or_else(String::new, |name| format!(" for {:?}", name.as_str()));
+        let what = args.name.as_ref().map_or_default(|name| format!(" for {:?}", name.as_str()));
         problems.push(format!(
             "no simba process of this user is running{what} on this host with this store, or it has not connected to the store yet"
         ));

@@ -34,8 +34,7 @@ pub(crate) fn nodes(settings: &Settings, format: Format) -> Result<ExitCode, Exi
                     show(held.remaining),
                     version_number(&held.owner.version).to_owned(),
                     held.session.to_string(),
-                    drained_until(session, &drained)
-                        .map_or_else(String::new, |until| format!("drained until {until}")),
+                    drained_until(session, &drained).map_or_default(|until| format!("drained until {until}")),
                 ]
             };
             output::table(

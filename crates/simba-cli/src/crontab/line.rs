@@ -35,7 +35,7 @@ impl<'a> Line<'a> {
         }
 
         // In cronie, a leading hyphen only keeps the run out of syslog.
-        let mut rest = text.strip_prefix('-').unwrap_or(text);
+        let mut rest = text.trim_prefix('-');
         if !rest.starts_with(|c: char| c.is_ascii_digit() || "*@~".contains(c)) {
             return Self::Invalid("it is neither NAME=VALUE nor a schedule with a command");
         }
@@ -61,7 +61,7 @@ pub(super) fn first_word(text: &str) -> (&str, &str) {
 
 fn unquoted(text: &str) -> &str {
     let text = text.trim_matches(BLANK);
-    ['"', '\''].into_iter().find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote)).unwrap_or(text)
+    ['"', '\''].into_iter().find_map(|quote| text.strip_circumfix(quote, quote)).unwrap_or(text)
 }
 
 /// Splits at each unescaped `%`, into the command and the lines of its standard input.

@@ -161,7 +161,7 @@ impl<'a> Demo<'a> {
             readers.push(tokio::spawn(async move {
                 let mut lines = BufReader::new(err).lines();
                 while let Ok(Some(line)) = lines.next_line().await {
-                    log::warn(format!("{name}: {}", line.strip_prefix("simba: ").unwrap_or(&line)));
+                    log::warn(format!("{name}: {}", line.trim_prefix("simba: ")));
                 }
             }));
         }
@@ -284,7 +284,7 @@ impl<'a> Demo<'a> {
             What::Ready => "session opened".to_owned(),
             What::Candidate => "candidate".to_owned(),
             What::Elected { token } => {
-                let after = self.paused_at.filter(|_| *token == 2).map_or_else(String::new, |paused| {
+                let after = self.paused_at.filter(|_| *token == 2).map_or_default(|paused| {
                     let seconds = record.at_ns.saturating_sub(paused) as f64 / 1e9;
                     format!("   ({seconds:.1}s after the pause: the old lease had to expire)")
                 });

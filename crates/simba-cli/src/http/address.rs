@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 /// Parses `127.0.0.1:7462`, `[::]:7462`, `localhost:7462`, or the port alone for this host only.
 pub(crate) fn parse(text: &str) -> Result<SocketAddr, &'static str> {
     let here = |port: &str| Some(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port.parse().ok()?));
-    let address = text.parse().ok().or_else(|| here(text.strip_prefix("localhost:").unwrap_or(text)));
+    let address = text.parse().ok().or_else(|| here(text.trim_prefix("localhost:")));
     address.ok_or(
         "expected an IP address and port, such as 127.0.0.1:7462 (loopback only) or 0.0.0.0:7462 (all interfaces)",
     )

@@ -1,6 +1,6 @@
 //! The grace period of a job: the time from a stop signal until its command gets that signal.
 
-use std::{convert::Infallible, process::ExitCode, time::Duration};
+use std::{process::ExitCode, time::Duration};
 
 use simba::{Election, schedule::LeftRetry};
 use tokio::{sync::broadcast, task::spawn_local, time::timeout};
@@ -50,7 +50,7 @@ async fn delay_stop_signal(
     grace: Duration,
     signals: &mut Signals,
     relay: &broadcast::Sender<Caught>,
-) -> Infallible {
+) -> ! {
     let mut stop = relay_until_stop(signals, relay).await;
 
     // Whoever presses Ctrl-C does not want to wait. With --pass-stdin, the command has got that signal too.

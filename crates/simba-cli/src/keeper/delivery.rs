@@ -105,7 +105,7 @@ pub(super) fn copy_lines(
     let mut batch = Vec::new();
 
     while reader.by_ref().take(MAX_LINE).read_until(b'\n', &mut read)? > 0 {
-        let line = read.strip_suffix(b"\n").unwrap_or(&read);
+        let line = read.trim_suffix(b"\n");
         let earlier = batch.len();
         if is_json {
             let line = &String::from_utf8_lossy(line);

@@ -1,11 +1,11 @@
 //! Progress reports on behalf of a command.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use simba::Term;
 
 /// Keeps a term from stalling while no command runs that could report progress.
-pub(crate) async fn report_progress(term: &Term, progress_timeout: Option<Duration>) -> Infallible {
+pub(crate) async fn report_progress(term: &Term, progress_timeout: Option<Duration>) -> ! {
     if let Some(timeout) = progress_timeout {
         loop {
             term.progress();

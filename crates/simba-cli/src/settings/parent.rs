@@ -78,7 +78,7 @@ impl Parent {
             let source = sources.source_of(key).filter(|source| source.kind == Kind::Found)?;
             Some(source.value(key)?.origin.clone())
         };
-        let is_same_place = destination.map(keys).unwrap_or_default().iter().any(|key| self.has(key));
+        let is_same_place = destination.map_or_default(keys).iter().any(|key| self.has(key));
 
         // A parent's namespace is in a variable, which overrides every file.
         let has_none = env::var_os("SIMBA_NAMESPACE").is_some_and(|name| name.is_empty());
@@ -134,7 +134,7 @@ pub(super) fn marks(
     is_sqlite: bool,
     passes_url: bool,
 ) -> String {
-    let mut facts = destination.map(keys).unwrap_or_default();
+    let mut facts = destination.map_or_default(keys);
     facts.push(namespace(client));
     facts.extend(assignment("SIMBA_CONFIG"));
     if !is_sqlite {
@@ -151,7 +151,7 @@ pub(super) fn marks(
 }
 
 fn namespace(client: &ClientSettings) -> String {
-    format!("namespace={}", client.namespace.as_ref().map_or_else(String::new, ToString::to_string))
+    format!("namespace={}", client.namespace.as_ref().map_or_default(ToString::to_string))
 }
 
 fn keys(destination: &Destination) -> Vec<String> {

@@ -202,7 +202,7 @@ fn not_ready(settings: &Settings, waited: Duration, last: Option<Box<Failure>>, 
         }
         last => Exit::from(simba::Error::NotReady { waited, last }),
     };
-    let advice = flag.filter(|_| is_silent).map_or_else(String::new, |flag| {
+    let advice = flag.filter(|_| is_silent).map_or_default(|flag| {
         format!("; check the URL with `simba doctor`, or increase {flag} to wait longer")
     });
     Exit { message: exit.message + &advice, ..exit }

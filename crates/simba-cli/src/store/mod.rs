@@ -127,7 +127,7 @@ pub(crate) fn file_at(url: &str) -> Option<PathBuf> {
 
 /// Whether none of the URL's host names resolves. Waiting does not help then.
 pub(crate) async fn has_unknown_servers(url: &str) -> bool {
-    let names = simba::destination(url, None).map(|found| found.host_names()).unwrap_or_default();
+    let names = simba::destination(url, None).map_or_default(|found| found.host_names());
     if names.is_empty() {
         return false;
     }

@@ -52,7 +52,7 @@ pub(crate) fn current_problem() -> Option<String> {
 fn update(before: &str, change: impl FnOnce(&mut Status)) {
     let mut status = STATUS.lock();
     change(&mut status);
-    let problem = status.problem.as_ref().map_or_else(String::new, |problem| format!("; {problem}"));
+    let problem = status.problem.as_ref().map_or_default(|problem| format!("; {problem}"));
     // A newline would begin another variable.
     let text = format!("{}{problem}", status.state).replace('\n', " ");
     if !status.state.is_empty() && (text != status.sent || !before.is_empty()) {

@@ -261,10 +261,8 @@ impl<'a> Trial<'a> {
             format!("command = 'exec bash work {} {}'", rng.pick(&[1, 10, 30]), rng.pick(&[0, 20, 50])),
             format!("missed = '{missed}'\nat_least_once = {}", options.at_least_once),
             format!("retries = {}\nbalance = {}", options.retries.unwrap(), options.balance),
-            lock.map(|(name, _)| format!("lock = '{name}'")).unwrap_or_default(),
-            lock.filter(|(_, slots)| *slots > 1)
-                .map(|(_, slots)| format!("slots = {slots}"))
-                .unwrap_or_default(),
+            lock.map_or_default(|(name, _)| format!("lock = '{name}'")),
+            lock.filter(|(_, slots)| *slots > 1).map_or_default(|(_, slots)| format!("slots = {slots}")),
         ];
         self.tables.push(keys.join("\n") + "\n");
 

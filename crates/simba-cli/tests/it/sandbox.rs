@@ -373,7 +373,7 @@ impl Drop for Running {
 fn text(file: &File) -> String {
     let mut bytes = vec![0; usize::try_from(file.metadata().expect("a file").len()).expect("small")];
     file.read_exact_at(&mut bytes, 0).expect("it only grows");
-    String::from_utf8_lossy(&bytes).into_owned()
+    String::from_utf8_lossy_owned(bytes)
 }
 
 pub(crate) fn send(pid: u32, signal: Signal) {

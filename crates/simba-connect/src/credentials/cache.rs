@@ -387,7 +387,7 @@ mod tests {
             let begun = Instant::now();
             let check = async |token: Arc<u64>| {
                 let is_valid = ages.contains(&(self.start.elapsed().as_secs() - *token));
-                is_valid.then_some(()).ok_or(Failure::new(FailureKind::Denied, Effect::None, "no"))
+                is_valid.ok_or(Failure::new(FailureKind::Denied, Effect::None, "no"))
             };
             self.tokens.with(check).await.map(|()| !begun.elapsed().is_zero()).map_err(|failure| failure.kind)
         }

@@ -117,7 +117,7 @@ fn read(pipe: Option<impl Read + Send + 'static>) -> io::Result<mpsc::Receiver<S
     thread::Builder::new().spawn(move || {
         let mut bytes = Vec::new();
         pipe?.take(MAX_OUTPUT_BYTES).read_to_end(&mut bytes).ok()?;
-        text.send(String::from_utf8_lossy(&bytes).into_owned()).ok()
+        text.send(String::from_utf8_lossy_owned(bytes)).ok()
     })?;
     Ok(received)
 }

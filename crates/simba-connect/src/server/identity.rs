@@ -162,7 +162,7 @@ mod tests {
             };
             (format!("h{n}"), async { Ok(seen) })
         });
-        survey(asks, need, Duration::from_secs(5)).await.map(|found| found.text).unwrap_or_default()
+        survey(asks, need, Duration::from_secs(5)).await.map_or_default(|found| found.text)
     }
 
     #[tokio::test]

@@ -168,7 +168,7 @@ impl<E: Expression, L: Copy + PartialEq> Spans<E, L> {
     /// Removes all but the newest times, and returns what it has removed.
     pub(super) fn keep_newest(&mut self, count: u32) -> Self {
         let newest_to_go = self.0.iter().rev().flat_map(Span::times_back).nth(count as usize);
-        newest_to_go.map(|time| self.take_until(time)).unwrap_or_default()
+        newest_to_go.map_or_default(|time| self.take_until(time))
     }
 
     /// Adds times that it lacks.

@@ -42,7 +42,7 @@ impl Announcement {
     #[must_use]
     pub fn pages(&self) -> Vec<String> {
         let offers = self.offers.iter().map(|(Offer { priority, balance, is_ready }, names)| {
-            let priority = priority.as_ref().map(ToString::to_string).unwrap_or_default();
+            let priority = priority.as_ref().map_or_default(ToString::to_string);
             (format!("offer,{priority},{balance},{is_ready}"), names)
         });
         let moves = self.moves.iter().map(|(successor, names)| (format!("move,{successor}"), names));

@@ -265,7 +265,7 @@ fn a_large_batch_overlaps_one_call_and_no_more() {
     let mut batches: Batches = Batches::overlapping(2);
     let send = |call: Call| {
         batches.add(at(0), call);
-        batches.next_call(at(0)).map(|call| names(&call).concat()).unwrap_or_default()
+        batches.next_call(at(0)).map_or_default(|call| names(&call).concat())
     };
     let sent: Vec<String> =
         acquires(&mut EngineRig::live(), &["a", "b", "c", "d", "e"]).into_iter().map(send).collect();

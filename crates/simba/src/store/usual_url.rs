@@ -77,7 +77,7 @@ fn usual(url: &str, variable: impl Fn(&str) -> Option<String>) -> Result<String,
 /// If an etcd URL has no hosts, returns the rest of it: the namespace and the parameters.
 fn without_hosts(url: &str) -> Option<&str> {
     let rest = url.strip_prefix("etcd:").or_else(|| url.strip_prefix("etcds:"))?;
-    let rest = rest.strip_prefix("//").unwrap_or(rest);
+    let rest = rest.trim_prefix("//");
     (rest.is_empty() || rest.starts_with(['/', '?'])).then_some(rest)
 }
 
@@ -148,7 +148,7 @@ fn endpoints(text: &str) -> Result<(String, Option<bool>), Error> {
         plain.push(host);
     }
 
-    let login = login.map(|login| format!("{login}@")).unwrap_or_default();
+    let login = login.map_or_default(|login| format!("{login}@"));
     Ok((login + &plain.join(","), is_encrypted))
 }
 

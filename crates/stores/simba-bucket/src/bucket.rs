@@ -58,7 +58,7 @@ fn policy(key: Option<&String>) -> String {
         let allow = serde_json::json!({ "Effect": "Allow", "Action": ["kms:GenerateDataKey", "kms:Decrypt"], "Resource": [arn] });
         format!(",\n    {allow}")
     };
-    include_str!("policy.json").replace("\n  ]", &format!("{}\n  ]", key.map(statement).unwrap_or_default()))
+    include_str!("policy.json").replace("\n  ]", &format!("{}\n  ]", key.map_or_default(statement)))
 }
 
 impl Bucket {
@@ -160,7 +160,7 @@ impl ObjectStore for Bucket {
         let Some((bytes, mut object)) = self.read(&self.path(key)?, GetOptions::default()).await? else {
             return Ok(None);
         };
-        object.body = String::from_utf8_lossy(&bytes).into_owned();
+        object.body = String::from_utf8_lossy_owned(bytes);
         if let Some(known) = self.listed().get_mut(key) {
             *known = Some(object.clone());
         }

@@ -48,7 +48,7 @@ fn file(env: &Settings, variable: &str, name: &str) -> Result<String, String> {
     let usual = || Some(PathBuf::from(env.get(simba_connect::platform::HOME)?).join(".aws").join(name));
     let Some(path) = env.get(variable).map(PathBuf::from).or_else(usual) else { return Ok(String::new()) };
     match read_file(&path) {
-        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
+        Ok(bytes) => Ok(String::from_utf8_lossy_owned(bytes)),
         Err(error) if [NotFound, PermissionDenied, NotADirectory].contains(&error.kind()) => {
             Ok(String::new())
         }

@@ -63,7 +63,7 @@ impl EtcdConfig {
         let tls = Tls::new(files, CertificateCheck::Identity, TlsParameters::USUAL);
         let tls = tls.legacy_certificates(url.take_legacy_certificates()?);
 
-        let namespace = match url.path.strip_suffix('/').unwrap_or(url.path) {
+        let namespace = match url.path.trim_suffix('/') {
             "" => None,
             text => Some(Namespace::new(text).map_err(|error| KIND.refuse(error.to_string()))?),
         };

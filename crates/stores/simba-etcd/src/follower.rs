@@ -4,7 +4,7 @@
 //! join, etcd would answer nothing else for seconds. But any two earlier places show that a session is not at
 //! the front. So it takes them from a sample of the queue, and from a larger one when they leave.
 
-use std::{collections::HashMap, convert::Infallible, sync::Arc};
+use std::{collections::HashMap, sync::Arc};
 
 use simba_backend::{Hint, HintSink};
 use simba_connect::queue::{Event, Place, Places, Queues, View, Waiter};
@@ -114,7 +114,7 @@ impl Queues for EtcdQueues {
         pass_first(self.client.clone(), &self.layout, &waiter.name, waiter.place.created, version).await
     }
 
-    async fn report_releases(&self, with_keys: bool, sink: &HintSink) -> Result<Infallible, Status> {
+    async fn report_releases(&self, with_keys: bool, sink: &HintSink) -> Result<!, Status> {
         let named = self.layout.holders();
         let keyed = self.layout.keyed_holders();
         let mut open = Vec::new();

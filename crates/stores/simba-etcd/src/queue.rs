@@ -169,8 +169,7 @@ impl Refusal {
             if join.succeeded { Some(revision) } else { place }
         });
         let free = nested_at(&result.responses, 0).filter(|free| free.succeeded);
-        let first =
-            free.map(|free| read_at(&free.responses, 0).first().map(KeyValue::key_text).unwrap_or_default());
+        let first = free.map(|free| read_at(&free.responses, 0).first().map_or_default(KeyValue::key_text));
         Self { joined, kept: first.map(|first| ReservedName { free_at: revision, first }) }
     }
 }

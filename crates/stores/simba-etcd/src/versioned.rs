@@ -19,7 +19,7 @@ pub(crate) async fn read(
     let all = context.layout.versioned(query.kind, "");
     let InspectQuery { prefix, after, limit } = &query.names;
     // Appending a zero byte gives the next possible key.
-    let first = after.as_ref().map(|after| format!("{after}\0")).unwrap_or_default().max(prefix.clone());
+    let first = after.as_ref().map_or_default(|after| format!("{after}\0")).max(prefix.clone());
     let key = format!("{all}{first}").into_bytes();
     let range_end = behind(&format!("{all}{prefix}"));
     if key >= range_end {

@@ -37,7 +37,7 @@ impl KubernetesConfig {
         let (_, rest) = rest.ok_or_else(|| KIND.refuse("it does not begin with k8s:"))?;
 
         // A context of GKE or kubeadm may have an @ in its name.
-        let usual: String = format!("k8s://{}", rest.strip_prefix("//").unwrap_or(rest)).replace('@', "%40");
+        let usual: String = format!("k8s://{}", rest.trim_prefix("//")).replace('@', "%40");
         let mut url: StoreUrl<'_> = StoreUrl::read(KIND, &usual)?;
 
         let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';

@@ -276,7 +276,7 @@ impl Connection {
     pub(crate) fn broken(&self, error: &kube::Error) -> Failure {
         // The proxy's URL may have a password.
         let proxy = self.proxy.as_ref().and_then(|url| url.authority()?.as_str().rsplit('@').next());
-        let proxy = proxy.map_or_else(String::new, |proxy| format!(", through the proxy {proxy}"));
+        let proxy = proxy.map_or_default(|proxy| format!(", through the proxy {proxy}"));
         let text: String = with_sources(format!("{}{proxy}: {error}", self.place), error);
         let is_unsent: bool = successors(Some(error as &dyn Error), |error| (*error).source())
             .any(|error| error.downcast_ref().is_some_and(legacy::Error::is_connect));
@@ -306,7 +306,7 @@ impl Connection {
     }
 
     pub(crate) fn failure(&self, Reply { status, json, .. }: &Reply) -> Failure {
-        let message: String = json["message"].as_str().map(|text| format!(": {text}")).unwrap_or_default();
+        let message: String = json["message"].as_str().map_or_default(|text| format!(": {text}"));
         let advice: &str = match status.as_u16() {
             401 => "; check the credentials",
             403 if message.contains("being terminated") => {

@@ -59,8 +59,7 @@ impl Layout {
 
     pub(crate) fn name(&self, key: &str) -> String {
         let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
-        let stem: String =
-            key.strip_prefix("lease/").unwrap_or(key).chars().take(MAX_STEM).map(plain).collect();
+        let stem: String = key.trim_prefix("lease/").chars().take(MAX_STEM).map(plain).collect();
         format!("simba-{stem}-{}", self.id(key))
     }
 

@@ -154,7 +154,7 @@ fn read_secrets(user: &AuthInfo) -> Result<Secrets, Failure> {
 
     let token = match (file("tokenFile"), text("token")) {
         (Err(_) | Ok(None), Some(token)) => Some(token.to_owned()),
-        (read, _) => read?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()),
+        (read, _) => read?.map(String::from_utf8_lossy_owned),
     };
 
     Ok(Secrets { token, identity })

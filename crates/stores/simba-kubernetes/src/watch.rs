@@ -1,6 +1,6 @@
 //! Watches the Leases.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use http::Method;
 use http_body_util::BodyExt;
@@ -27,7 +27,7 @@ pub(crate) async fn run(
     layout: &Layout,
     directories: &[&str],
     report: &(dyn Fn(Change<'_>) + Send + Sync),
-) -> Result<Infallible, Failure> {
+) -> Result<!, Failure> {
     let silent = |_| no_answer(connector.place(), Effect::None);
 
     // An empty list, for the current resource version.

@@ -42,7 +42,7 @@ impl<S: ObjectStore> Protocol<S> {
         token: FencingToken,
     ) -> Result<Forced, Failure> {
         let key: String = lease_key(name);
-        let lease: Lease = call.read::<Lease>(&key).await?.map(|stored| stored.body).unwrap_or_default();
+        let lease: Lease = call.read::<Lease>(&key).await?.map_or_default(|stored| stored.body);
         let Some(holder) = &lease.holder else { return Ok(Forced::Free) };
         let Some(current) = lease.token() else { return Ok(Forced::Free) };
 

@@ -99,7 +99,7 @@ impl<S: ObjectStore> Protocol<S> {
                         None => return Ok((Outcome::Held(stored.body.freed().refusal(None)), false)),
                     }
                 }
-                _ => found.as_ref().map(|stored| stored.body.freed()).unwrap_or_default(),
+                _ => found.as_ref().map_or_default(|stored| stored.body.freed()),
             };
 
             {

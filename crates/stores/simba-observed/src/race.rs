@@ -76,7 +76,7 @@ impl<S: ObjectStore> Protocol<S> {
     /// Returns whether the server has a race.
     async fn continue_races(&self, call: &Call<'_, S>, owner: &Owner) -> Result<bool, Failure> {
         let stored = separate(call.read::<Results>(RESULTS)).await?.ok().flatten();
-        let mut results = stored.map(|stored| stored.body).unwrap_or_default();
+        let mut results = stored.map_or_default(|stored| stored.body);
         if results.is_complete() {
             return Ok(results.failed > 0);
         }

@@ -334,7 +334,7 @@ impl Backend for RedisBackend {
 
     async fn list_leases(&self, query: &LeaseQuery, limit: Duration) -> Result<Listing, Failure> {
         let query = &query.names;
-        let after = query.after.as_ref().map_or_else(String::new, ToString::to_string);
+        let after = query.after.as_ref().map_or_default(ToString::to_string);
         let wanted = query.limit.max(1);
         let args = (&query.prefix, &after, u64::from(wanted) + 1);
         let mut answer: Vec<Vec<String>> = self.run(&self.0.scripts.inspect, args, limit).await?;
@@ -374,7 +374,7 @@ impl Backend for RedisBackend {
     async fn forget_tokens(&self, query: &ForgetQuery, limit: Duration) -> Result<Forgotten, Failure> {
         let ForgetQuery { names, unused_for, only_count } = query;
         forget::check(self.0.config.tokens, *unused_for)?;
-        let after = names.after.as_ref().map_or_else(String::new, ToString::to_string);
+        let after = names.after.as_ref().map_or_default(ToString::to_string);
         let micros = u64::try_from(unused_for.as_micros()).unwrap_or(u64::MAX);
         let args = (&names.prefix, after, names.limit.max(1), micros, i32::from(*only_count));
         let answer: Vec<String> = self.run(&self.0.scripts.forget, args, limit).await?;
@@ -473,7 +473,7 @@ impl Backend for RedisBackend {
 
     async fn identify(&self, new: Option<StoreId>, limit: Duration) -> Result<Identity, Failure> {
         let deadline = Deadline::after(limit);
-        let args = (new.map_or_else(String::new, |id| id.to_string()), self.0.config.restart_wait);
+        let args = (new.map_or_default(|id| id.to_string()), self.0.config.restart_wait);
         let (found, is_empty, since_restart, is_volatile): (_, _, Option<i64>, bool) =
             self.run(&self.0.scripts.identify, args, limit).await?;
         let state = IdentityState::of(self.parsed(identity::parse(found))?, new, is_empty);

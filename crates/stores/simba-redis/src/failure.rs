@@ -96,7 +96,7 @@ pub(crate) fn as_of_7(error: RedisError) -> RedisError {
 fn of_line(text: &str) -> Option<ServerError> {
     let (_, line) = text.strip_prefix("Error running script")?.rsplit_once("user_script:")?;
     let (line, own) = line.trim_start().split_once(": ")?;
-    let own = own.strip_prefix('-').unwrap_or(own).trim_end();
+    let own = own.trim_prefix('-').trim_end();
     let code = own.split(' ').next().filter(|word| !word.is_empty())?;
     if !code.bytes().all(|byte| byte.is_ascii_uppercase()) {
         return None;

@@ -17,7 +17,7 @@ impl StoredNames {
     }
 
     pub(crate) fn prefix(&self) -> String {
-        self.0.as_ref().map_or_else(String::new, |namespace| format!("{namespace}/"))
+        self.0.as_ref().map_or_default(|namespace| format!("{namespace}/"))
     }
 
     /// The name of a key; `None` if it is in another namespace.

@@ -440,7 +440,7 @@ pub mod sqlite {
              and (lower(type) glob '*char*' or lower(type) glob '*clob*' or lower(type) glob '*text*' \
              or lower(type) glob '*real*' or lower(type) glob '*floa*' or lower(type) glob '*doub*')",
             text(&names.table),
-            names.schema.as_deref().map(|schema| format!(", {}", text(schema))).unwrap_or_default(),
+            names.schema.as_deref().map_or_default(|schema| format!(", {}", text(schema))),
             text(&names.token)
         )
     }

@@ -110,7 +110,7 @@ impl Connection {
             Some(tls) => Some(TlsRelay::open(&addresses, tls).await.map_err(Fault::Failed)?),
             None => None,
         };
-        let refusal = relay.as_ref().map(TlsRelay::last_refusal).unwrap_or_default();
+        let refusal = relay.as_ref().map_or_default(TlsRelay::last_refusal);
 
         let mut connector = Client::connector()
             .with_session_timeout(timeout)

@@ -3,7 +3,7 @@
 //! A watch of a place or of a lease reports one event. So after each event the follower reads again, which
 //! opens new watches.
 
-use std::{convert::Infallible, future::poll_fn, pin::Pin, sync::Arc, task::Poll, time::Duration};
+use std::{future::poll_fn, pin::Pin, sync::Arc, task::Poll, time::Duration};
 
 use simba_backend::{Hint, HintSink};
 use simba_connect::{
@@ -124,7 +124,7 @@ impl Queues for ZooKeeperQueues {
         }
     }
 
-    async fn report_releases(&self, with_keys: bool, sink: &HintSink) -> Result<Infallible, Fault> {
+    async fn report_releases(&self, with_keys: bool, sink: &HintSink) -> Result<!, Fault> {
         let deadline = Deadline::after(STEP);
         let [_, keys] = self.layout.keyed_directories();
         let mut named = self.connection.watch(&self.layout.all_held(), deadline).await?;

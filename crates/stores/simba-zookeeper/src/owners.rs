@@ -107,7 +107,7 @@ impl Session {
         deadline: Deadline,
     ) -> Result<(), Fault> {
         let session = Op::Check(self.layout.session(self.id), ANY);
-        let era = nodes.held.as_ref().map(read_era).unwrap_or_default();
+        let era = nodes.held.as_ref().map_or_default(read_era);
         let create = Op::Create(self.layout.lease(&nodes.name), write_era(era));
         // If this fails, the znode exists again or the session has ended. The next read shows which.
         if connection.try_commit(&[session, create], deadline).await? {

@@ -278,5 +278,5 @@ fn run_one(trial: &Trial, programs: &[Program], mutant: u32) -> Result<(Option<i
     if output.status.code() == Some(124) {
         return Err(format!("its test did not end within {ENDED_AFTER} s"));
     }
-    Ok((output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned()))
+    Ok((output.status.code(), String::from_utf8_lossy_owned(output.stdout)))
 }

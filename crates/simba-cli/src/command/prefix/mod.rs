@@ -58,7 +58,7 @@ fn skip_if_paused(job: &ScheduleRecord) -> bool {
 }
 
 fn report_skip(name: &LeaseName, pause: &Pause) {
-    let until = pause.until.map(|end| format!(" until {}", output::instant(end))).unwrap_or_default();
+    let until = pause.until.map_or_default(|end| format!(" until {}", output::instant(end)));
     let reason = pause.reason_in_words();
     log::notice(printable(&format!("skipping \"{name}\", which stays paused{until} ({reason})")));
 }

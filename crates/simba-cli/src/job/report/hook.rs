@@ -266,7 +266,7 @@ fn replace_missing(launch: &mut Launch) -> Option<TempDir> {
 /// An unknown value is empty, not unset, so that a hook with `set -u` works for every outcome.
 pub(super) fn run_variables(name: &str, run: &Run) -> Variables {
     fn or_empty(value: Option<impl ToString>) -> Option<String> {
-        Some(value.map_or_else(String::new, |value| value.to_string().replace('\0', "")))
+        Some(value.map_or_default(|value| value.to_string().replace('\0', "")))
     }
 
     let exit_code = run.exit_code.or((run.outcome == RunOutcome::Succeeded).then_some(0));

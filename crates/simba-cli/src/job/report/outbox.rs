@@ -75,7 +75,7 @@ impl Outbox {
         });
 
         let mut unreported = self.unreported.lock();
-        let mut mail_body = unreported.take().map(|earlier| earlier.mail_body).unwrap_or_default();
+        let mut mail_body = unreported.take().map_or_default(|earlier| earlier.mail_body);
         mail_body.extend(body);
         *unreported = Some(Unreported {
             job: Arc::clone(job),
@@ -111,7 +111,7 @@ impl Outbox {
         // Any other outcome is about an earlier term, or about a run that did not start.
         let ran_here = run.started.is_some() && run.outcome != RunOutcome::Interrupted;
         let output = self.unreported.lock().take_if(|_| ran_here);
-        let (tail, mail_body) = output.map(|output| (output.tail, output.mail_body)).unwrap_or_default();
+        let (tail, mail_body) = output.map_or_default(|output| (output.tail, output.mail_body));
 
         match run.outcome {
             RunOutcome::Cancelled => {}

@@ -62,7 +62,7 @@ pub(crate) fn is_ignored(signal: Signal) -> bool {
         let signals = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::USR1, Signal::USR2];
         let mut shell = Command::new("/bin/sh");
         shell.env_clear().args(["-c", PROBE, "sh"]).args(signals.map(|signal| signal.as_raw().to_string()));
-        shell.output().map(|output| output.stdout).unwrap_or_default()
+        shell.output().map_or_default(|output| output.stdout)
     });
     String::from_utf8_lossy(&IGNORED).lines().any(|number| number.parse() == Ok(signal.as_raw()))
 }

@@ -104,8 +104,7 @@ fn every_block_is_checked() {
             }
             "python" => {
                 let recipes = read("python/tests/test_recipes.py");
-                let file =
-                    block.text.lines().next().and_then(|line| line.strip_prefix("# ")?.strip_suffix(".py"));
+                let file = block.text.lines().next().and_then(|line| line.strip_circumfix("# ", ".py"));
                 let is_run = recipes.contains(&block.page) && file.is_some_and(|file| recipes.contains(file));
                 assert!(is_run, "{block}: name its file in the first line, and run it in test_recipes.py");
             }

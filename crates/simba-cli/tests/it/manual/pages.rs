@@ -48,7 +48,7 @@ pub(super) fn blocks_of(page: &str) -> Vec<Block> {
             section = first.trim_start_matches(['#', ' ']);
         }
         let Some((indent, language)) = first.split_once("```") else { continue };
-        let body = lines.by_ref().map(|(text, _)| text.strip_prefix(indent).unwrap_or(text));
+        let body = lines.by_ref().map(|(text, _)| text.trim_prefix(indent));
         let text = body.take_while(|text| *text != "```").flat_map(|text| [text, "\n"]).collect();
         blocks.push(Block {
             page: page.into(),
@@ -86,7 +86,7 @@ impl Block {
             }
             "yaml" | "dockerfile" => {
                 let line = line.trim().replace("ENTRYPOINT", "command:");
-                Some(line.strip_prefix("command: [")?.strip_suffix(']')?.replace(", ", " "))
+                Some(line.strip_circumfix("command: [", ']')?.replace(", ", " "))
             }
             _ => None,
         };

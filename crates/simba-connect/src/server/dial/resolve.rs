@@ -76,7 +76,7 @@ impl Dialer {
         }
 
         let found = self.log_in(format!("DNS for {at}"), demand, || look_up(address.clone())).await;
-        found.map(Counted::into_answer).unwrap_or_default()
+        found.map_or_default(Counted::into_answer)
     }
 }
 

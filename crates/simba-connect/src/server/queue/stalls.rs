@@ -7,7 +7,6 @@
 //! term has begun. The next waiter then moves up, so live waiters keep their order.
 
 use std::{
-    convert::Infallible,
     future::{Future, pending},
     hash::{BuildHasher, RandomState},
     time::Duration,
@@ -42,7 +41,7 @@ pub async fn pass_silent_sessions<
     ahead: usize,
     freed: impl Fn() -> F,
     pass_first: impl Fn(V) -> P,
-) -> Result<Infallible, E> {
+) -> Result<!, E> {
     if ahead == 0 {
         return pending().await;
     }

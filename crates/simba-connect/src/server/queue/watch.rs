@@ -1,6 +1,6 @@
 //! Runs a follower for each place of this process, and executes its steps on the store.
 
-use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
+use std::{future::pending, sync::Arc, time::Duration};
 
 use simba_backend::{Hint, HintSink, SessionId, Turn};
 
@@ -53,7 +53,7 @@ pub trait Queues: Send + Sync + 'static {
         &self,
         with_keys: bool,
         sink: &HintSink,
-    ) -> impl Future<Output = Result<Infallible, Self::Error>> + Send;
+    ) -> impl Future<Output = Result<!, Self::Error>> + Send;
 
     /// The places of this process.
     fn places(&self) -> &Places;
@@ -100,11 +100,7 @@ pub async fn watch_queues<Q: Queues>(queues: Q, sink: &HintSink) -> Result<Q::Er
     }
 }
 
-async fn wait_in_queue<Q: Queues>(
-    queues: &Q,
-    waiter: &Waiter,
-    sink: &HintSink,
-) -> Result<Infallible, Q::Error> {
+async fn wait_in_queue<Q: Queues>(queues: &Q, waiter: &Waiter, sink: &HintSink) -> Result<!, Q::Error> {
     let (ahead, count) = queues.list(waiter).await?;
     let pass_first = |version| async move {
         let Some(version) = version else { return Ok(false) };
@@ -133,7 +129,7 @@ async fn follow<Q: Queues>(
     waiter: &Waiter,
     ahead: Vec<Place>,
     sink: &HintSink,
-) -> Result<Infallible, Q::Error> {
+) -> Result<!, Q::Error> {
     let places = queues.places();
     let mut follower = Follower::default();
     let mut watches = Q::Watches::default();

@@ -27,7 +27,7 @@ impl Location {
     /// Computed again each time: a link in the path of a file may lead elsewhere by now.
     pub(super) fn hashes(&self) -> StoreHashes {
         let hash = |text: String| format!("{:016x}", key_hash(text.as_bytes()));
-        let namespace = self.namespace.as_ref().map_or_else(String::new, ToString::to_string);
+        let namespace = self.namespace.as_ref().map_or_default(ToString::to_string);
         let destination = destination(&self.url, self.namespace.as_ref());
 
         let resolved: Vec<String> =
@@ -57,7 +57,7 @@ fn place(url: &str) -> String {
     let (scheme, rest) = simba_backend::trim_url(url).split_once(':').unwrap_or_default();
     let kind = scheme.split('+').next().unwrap_or_default();
     let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
-    let rest = rest.rsplit_once('@').map_or(rest.strip_prefix("//").unwrap_or(rest), |(_, behind)| behind);
+    let rest = rest.rsplit_once('@').map_or(rest.trim_prefix("//"), |(_, behind)| behind);
     let (servers, path) = rest.split_once('/').unwrap_or((rest, ""));
 
     let mut servers: Vec<String> = servers.split(',').map(normalize_server).collect();

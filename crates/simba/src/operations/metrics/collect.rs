@@ -202,7 +202,7 @@ impl InUse {
     fn unsuccessful_runs(&self) -> Family {
         let counts = self.schedules.iter().flat_map(|(name, schedule)| {
             for_alerts::OUTCOMES.map(|outcome| {
-                let buckets = schedule.runs.times.of(outcome).map(Histogram::read).unwrap_or_default();
+                let buckets = schedule.runs.times.of(outcome).map_or_default(Histogram::read);
                 let labels = [named(name), label("outcome", outcome.as_str())].concat();
                 (labels, buckets.iter().map(|bucket| bucket.count).sum())
             })

@@ -112,7 +112,7 @@ fn text_of(key: &str, value: &Value) -> Result<String, &'static str> {
 
 /// The end of an error message that suggests a similar name, if there is one.
 fn suggestion<'a>(given: &str, known: impl Iterator<Item = &'a str>) -> String {
-    nearest(given, 3, known).map_or_else(String::new, |near| format!("; did you mean {near:?}?"))
+    nearest(given, 3, known).map_or_default(|near| format!("; did you mean {near:?}?"))
 }
 
 impl JobSettings {
@@ -255,8 +255,7 @@ impl JobSettings {
             if known().any(|known| known == key) {
                 return fault_of(key, value).map(|fault| format!("{origin}: {fault}"));
             }
-            let advice =
-                did_you_mean(key, known()).map_or_else(String::new, |question| format!("; {question}"));
+            let advice = did_you_mean(key, known()).map_or_default(|question| format!("; {question}"));
             Some(format!("{origin}: {key:?} is not a job setting{advice}"))
         });
         self.unread.iter().cloned().chain(judged).collect()

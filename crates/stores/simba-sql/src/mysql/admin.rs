@@ -42,7 +42,7 @@ pub(crate) fn raise_text(key: &str, above: FencingToken, next: FencingToken) -> 
 pub(crate) fn inspect_text(query: &InspectQuery, names: &StoredNames) -> String {
     let space = names.prefix();
     let wanted = format!("{space}{}", query.prefix);
-    let after = query.after.as_ref().map_or_else(String::new, |name| names.key(name)).max(before(&wanted));
+    let after = query.after.as_ref().map_or_default(|name| names.key(name)).max(before(&wanted));
     let [after, end] = [after, names.end(query)].map(|text| key(&text));
     let behind = space.len() + 1;
     let limit = u64::from(query.limit.max(1)) + 1;
@@ -58,7 +58,7 @@ pub(crate) fn inspect_text(query: &InspectQuery, names: &StoredNames) -> String 
 fn before(text: &str) -> String {
     let mut text = text.to_owned();
     let last = text.pop().and_then(|last| char::from_u32(u32::from(last).saturating_sub(1)));
-    last.map_or_else(String::new, |last| format!("{text}{last}\u{7f}"))
+    last.map_or_default(|last| format!("{text}{last}\u{7f}"))
 }
 
 /// A text in the form of the column, so that the server finds it by the primary key.

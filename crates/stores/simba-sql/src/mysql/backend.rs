@@ -446,7 +446,7 @@ impl MysqlBackend {
         };
 
         // Nodes that ask for the same leases agree on the first of them.
-        let first = names.iter().min().map(|name| self.key(name)).unwrap_or_default();
+        let first = names.iter().min().map_or_default(|name| self.key(name));
         let wait = LockWait::Throttled(&first);
         let results = read.after(&self.0.pool, &text, wait, limit).await?;
         self.parsed(replies::acquired(&results, names.len()))

@@ -216,9 +216,8 @@ pub(crate) async fn holders(pool: &ConnectionPool, limit: Duration) -> Option<St
     } else {
         ("the row of its session, which another transaction has locked", "finish that transaction")
     };
-    let others = others.map_or_else(String::new, |others| {
-        format!("; this user sees {others}, which may include Simba's own")
-    });
+    let others =
+        others.map_or_default(|others| format!("; this user sees {others}, which may include Simba's own"));
 
     Some(format!(
         "{}: the renewal waits for {lock}; {remedy}; the server does not report who holds the lock, so look for it as an administrator, \

@@ -189,7 +189,7 @@ impl MysqlConfig {
             return format!("mysql:///{database}?socket={}", found.display());
         }
         let hosts = self.hosts().to_ascii_lowercase();
-        let hosts: Vec<_> = hosts.split(',').map(|host| host.strip_suffix(":3306").unwrap_or(host)).collect();
+        let hosts: Vec<_> = hosts.split(',').map(|host| host.trim_suffix(":3306")).collect();
         format!("mysql://{}/{database}", hosts.join(","))
     }
 }

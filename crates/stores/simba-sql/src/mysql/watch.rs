@@ -15,7 +15,6 @@
 
 use std::{
     collections::{HashMap, HashSet},
-    convert::Infallible,
     time::Duration,
 };
 
@@ -101,7 +100,7 @@ impl Watches {
         pool: &ConnectionPool,
         names: &StoredNames,
         sink: &HintSink,
-    ) -> Result<Infallible, Failure> {
+    ) -> Result<!, Failure> {
         let (sender, mut changes) = mpsc::unbounded_channel();
         self.0.lock().push(sender);
 

@@ -282,7 +282,7 @@ async fn connect(
     is_pooled: &AtomicBool,
 ) -> Result<(Client, Wire), Error> {
     if !is_pooled.load(Ordering::Relaxed) {
-        let own = server.get_options().map(|own| format!("{own} ")).unwrap_or_default();
+        let own = server.get_options().map_or_default(|own| format!("{own} "));
         match server.clone().options(format!("{own}{OPTIONS}")).connect(tls.clone()).await {
             Err(error) if may_refuse_options(&error) => {}
             connected => return connected,

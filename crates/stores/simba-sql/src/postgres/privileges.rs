@@ -30,7 +30,7 @@ const TABLES: [(&str, &str); 6] = [
 /// owner's, so its user does not matter.
 pub(crate) fn grants(config: &PostgresConfig) -> String {
     let place = config.schema().map_or_else(|| "public".to_owned(), ToString::to_string);
-    let prefix = config.schema().map(|name| format!("{name}.")).unwrap_or_default();
+    let prefix = config.schema().map_or_default(|name| format!("{name}."));
 
     let mut grants = format!(
         "-- Gives the role simba the privileges that Simba needs. For another role, replace that name. An existing role keeps its password;

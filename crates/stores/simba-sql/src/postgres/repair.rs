@@ -132,9 +132,7 @@ pub(crate) async fn apply(pool: &ConnectionPool, deadline: Deadline) -> Result<(
         install("true").await.map_err(needs_owner)?;
     } else if found.is_behind(schema::sql()) && !survey.is_other_version() {
         // A complete store works without its upgrade.
-        install("true")
-            .await
-            .or_else(|failure| (failure.kind == FailureKind::Denied).then_some(()).ok_or(failure))?;
+        install("true").await.or_else(|failure| (failure.kind == FailureKind::Denied).ok_or(failure))?;
     }
 
     // The first call on a connection refuses another version.

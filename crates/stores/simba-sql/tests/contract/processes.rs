@@ -441,7 +441,7 @@ fn a_child_process_inherits_nothing_of_the_store() {
     node.take("x");
     let watch = crate::watching::Watch::start(rig.store());
     let output = Command::new("sh").args(["-c", "ls -l /proc/self/fd"]).output().unwrap();
-    let listed = String::from_utf8_lossy(&output.stdout).into_owned();
+    let listed = String::from_utf8_lossy_owned(output.stdout);
     assert!(listed.contains("/proc/"), "the list is there: {listed}");
     for kind in ["leases.db", "inotify", "eventfd"] {
         assert!(!listed.contains(kind), "a child has {kind} open: {listed}");

@@ -160,9 +160,8 @@ pub(crate) fn each_printed_privilege_is_tested<B: Brand>() {
 
     let grants = owner.schema().expect("tables").grants.expect("privileges");
     let mut tested = 0;
-    for (list, object) in grants
-        .lines()
-        .filter_map(|line| line.strip_prefix("grant ")?.strip_suffix(" to simba;")?.split_once(" on "))
+    for (list, object) in
+        grants.lines().filter_map(|line| line.strip_circumfix("grant ", " to simba;")?.split_once(" on "))
     {
         // The user then still sees the procedure.
         if list == "execute" {

@@ -102,6 +102,6 @@ fn limit(resource: Resource, to: u64) -> Result<()> {
 
 fn peak_memory() -> Result<u64> {
     let status = fs::read_to_string("/proc/self/status")?;
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
+    let peak = status.lines().find_map(|line| line.strip_circumfix("VmHWM:", "kB"));
     Ok(peak.ok_or("the kernel reports no peak of memory")?.trim().parse()?)
 }

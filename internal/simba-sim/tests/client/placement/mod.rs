@@ -294,7 +294,7 @@ fn a_node_whose_check_fails_attracts_nothing_until_it_passes() {
         let is_fit = Arc::new(AtomicBool::new(false));
         fleet.start_jobs("best", 1, |job| {
             let is_fit = Arc::clone(&is_fit);
-            job.priority(9).check(move || is_fit.load(Ordering::Relaxed).then_some(()).ok_or("no disk"))
+            job.priority(9).check(move || is_fit.load(Ordering::Relaxed).ok_or("no disk"))
         });
         pass(2 * MINUTE).await;
         assert_eq!(fleet.take_moves(), 0);
