@@ -8,6 +8,7 @@
 //! driver logs in with the right choice, and quits. Calls then get a direct connection, which is faster.
 
 use std::{
+    future::pending,
     io,
     net::{IpAddr, Ipv4Addr},
 };
@@ -15,7 +16,7 @@ use std::{
 use mysql_async::{Conn, Error, OptsBuilder};
 use simba_connect::{Address, TCP_CONNECT};
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional},
+    io::{AsyncReadExt, AsyncWriteExt, copy},
     net::{TcpListener, TcpStream},
     time::timeout,
 };
@@ -47,12 +48,28 @@ pub(crate) async fn offers_tls(
         server.set_nodelay(true)?;
 
         driver.write_all(&greeting).await?;
-        // The driver reports a connection that breaks.
-        copy_bidirectional(&mut driver, &mut server).await.ok();
+        relay_until_quit(driver, server).await;
         Ok(())
     };
 
     tokio::try_join!(log_in, pass_on).map(|_| offers_tls)
+}
+
+/// Ends when the driver closes, because a proxy may never pass on that the server has closed too. The driver
+/// reports a connection that breaks.
+async fn relay_until_quit(mut driver: TcpStream, mut server: TcpStream) {
+    let (mut from_driver, mut to_driver) = driver.split();
+    let (mut from_server, mut to_server) = server.split();
+    let replies = async {
+        copy(&mut from_server, &mut to_driver).await.ok();
+        to_driver.shutdown().await.ok();
+        pending().await
+    };
+
+    tokio::select! {
+        _ = copy(&mut from_driver, &mut to_server) => {}
+        () = replies => {}
+    }
 }
 
 /// Reads a header and its payload. No greeting is longer than two bytes can count.

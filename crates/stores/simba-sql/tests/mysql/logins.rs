@@ -1,5 +1,11 @@
 //! URLs and users as other clients have them, each by a connection to a server.
 
+use std::{
+    io::copy,
+    net::{TcpListener, TcpStream},
+    thread,
+};
+
 use simba_backend::{FailureKind, IdentityState};
 use simba_services::{Brand, CertificateKind, Certificates, HaProxy, Mysqld, brand, free_port};
 use simba_tck::rig::{Node, PLENTY, wait};
@@ -74,6 +80,28 @@ fn no_start_abandons_a_login() {
         }
         assert_eq!(status(&database, "Aborted_connects_preauth"), abandoned);
     }
+}
+
+#[test]
+fn a_session_opens_behind_a_proxy_that_never_closes_a_connection() {
+    let database = Database::<brand::MariaDb>::alone(&["--skip-ssl"]);
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("mysql://simba:simba@{}/{}", listener.local_addr().unwrap(), database.name);
+
+    let port = database.server.port();
+    thread::spawn(move || {
+        let mut open = Vec::new();
+        for client in listener.incoming().map(Result::unwrap) {
+            let server = TcpStream::connect(("127.0.0.1", port)).unwrap();
+            for (from, to) in [(&client, &server), (&server, &client)] {
+                let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
+                thread::spawn(move || copy(&mut from, &mut to));
+            }
+            open.push(client);
+        }
+    });
+
+    assert_eq!(node(&url).take("a", PLENTY), Ok(1));
 }
 
 #[test]
