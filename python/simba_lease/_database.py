@@ -179,6 +179,26 @@ class Database:
             return False
 
 
+def execute_on_driver(connection: Any, sql: str) -> None:
+    """Sends a statement in the open transaction of a Django or SQLAlchemy connection, with the ORM's errors.
+
+    It skips the ORM's hooks, including Simba's, which take longer than the statement itself.
+    """
+    if hasattr(connection, "vendor"):
+        connection.validate_no_broken_transaction()
+        with connection.wrap_database_errors, closing(connection.connection.cursor()) as cursor:
+            cursor.execute(sql)
+        return
+
+    pooled = connection.connection
+    try:
+        with closing(pooled.cursor()) as cursor:
+            cursor.execute(sql)
+    except BaseException as error:
+        # It also invalidates a connection that is broken, or was cancelled in the middle of the statement.
+        connection._handle_dbapi_exception(error, None, None, None, None)
+
+
 def _reports_transaction(driver: Any) -> bool | None:
     if hasattr(driver, "is_in_transaction"):
         return bool(driver.is_in_transaction())

@@ -15,7 +15,7 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-from ._database import Database
+from ._database import execute_on_driver
 from ._grant import Grant, Lease, describe
 from ._hold import Hold
 from ._sql import never_waits, rolls_back
@@ -87,7 +87,6 @@ class LockWait:
 class RowWaits:
     """The waits for rows of one transaction, from the moment that it keeps a lock."""
 
-    is_setting_limit = False
     _is_limited = False
     _began_at = math.inf
 
@@ -107,13 +106,8 @@ class RowWaits:
 
     def _set_limit(self, connection: object) -> None:
         milliseconds = min(math.ceil(self._kept.wait_unit * _FOR_ROW * 1000), 2**31 - 1)
-
-        self.is_setting_limit = True
-        try:
-            Database(connection).execute(_SET_ROW_LIMIT.format(milliseconds))
-            self._is_limited = True
-        finally:
-            self.is_setting_limit = False
+        execute_on_driver(connection, _SET_ROW_LIMIT.format(milliseconds))
+        self._is_limited = True
 
     def raise_if_deadlock(self, error: Exception) -> None:
         """An earlier error is the program's own concern, as that of `nowait` or of a shorter limit."""

@@ -13,7 +13,7 @@ from conftest import TIMEOUT, until
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session
 from test_fencing import engine  # noqa: F401
-from test_transactions import bank, db, elsewhere, fresh_reads  # noqa: F401
+from test_transactions import Bank, bank, db, elsewhere, fresh_reads  # noqa: F401
 
 import simba_lease as simba
 
@@ -180,6 +180,37 @@ def test_the_programs_own_limit_for_rows_stays(bank, db):
     with bank.engine.begin() as other, pytest.raises(sa.exc.OperationalError, match="lock timeout"):
         bank.increment(other, "b")
         bank.increment(db, "b")
+
+
+def test_the_limit_for_rows_skips_the_hooks_of_sqlalchemy(bank: Bank, fresh_reads: sa.Engine) -> None:
+    statements: list[str] = []
+    sa.event.listen(fresh_reads, "before_cursor_execute", lambda *event: statements.append(event[2]))
+
+    with fresh_reads.begin() as db:
+        bank.deposit(db)
+        assert statements
+        statements.clear()
+    assert not statements
+
+
+@pytest.mark.parametrize("step", ["statement", "commit"])
+def test_a_connection_that_breaks_before_the_limit_for_rows_is_invalidated(
+    bank: Bank, db: Session | sa.Connection, step: str
+) -> None:
+    if bank.engine.name != "postgresql":
+        pytest.skip("Simba sets no limit")
+
+    backend = db.scalar(sa.select(sa.func.pg_backend_pid()))
+    term = bank.deposit(db)
+    with bank.engine.connect() as other:
+        assert other.scalar(sa.text(f"select pg_terminate_backend({backend}, {TIMEOUT * 1000})"))
+
+    with pytest.raises(sa.exc.OperationalError) as raised:
+        db.commit() if step == "commit" else bank.increment(db)
+    assert raised.value.connection_invalidated
+
+    db.rollback()
+    assert not term.is_valid and bank.balance() == 0
 
 
 def test_the_limit_for_rows_is_no_write_of_a_block_that_reads(bank, db):

@@ -5,7 +5,7 @@ from contextlib import closing, suppress
 from unittest import mock, skipUnless
 
 from asgiref.sync import async_to_sync
-from django.db import connection, connections, transaction
+from django.db import OperationalError, connection, connections, transaction
 from django.db.models import F, signals
 from django.test import TestCase, TransactionTestCase
 
@@ -143,6 +143,23 @@ class Kept(TransactionTestCase):
 
         deposit(self.pk)
         self.assertEqual((Account.objects.get().balance, Payment.objects.count(), hooks), (2, 0, []))
+
+    def test_the_limit_for_rows_is_not_among_the_queries(self) -> None:
+        with transaction.atomic():
+            deposit(self.pk)
+            self.assertNumQueries(1, Account.objects.count)
+
+    @skipUnless(connection.vendor == "postgresql", "Simba sets no limit")
+    def test_a_connection_that_breaks_before_the_limit_for_rows_raises_djangos_error(self) -> None:
+        def terminate(backend: int) -> None:
+            connection.cursor().execute("select pg_terminate_backend(%s, 60000)", [backend])
+
+        with self.assertRaises(OperationalError), transaction.atomic():
+            term = deposit(self.pk)
+            elsewhere(terminate, connection.connection.info.backend_pid)
+
+        self.assertFalse(term.is_valid)
+        self.assertEqual(Account.objects.get().balance, 0)
 
     def test_a_fence_rejects_earlier_owners_at_once(self):
         self.assertEqual(fence(Account, self.pk, 7).token, 7)
