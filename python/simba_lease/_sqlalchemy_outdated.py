@@ -12,6 +12,7 @@ from weakref import WeakKeyDictionary
 from ._changes import Change, new_changes
 from ._grant import Grant
 from ._hold import held_leases, record_change, writing_holds
+from ._json_texts import is_plain_json, record_texts, texts
 from ._outdated import Overwrite, outdated
 from ._values import copy_of, has_changed, value_of
 
@@ -203,8 +204,8 @@ def _is_synchronized(context: Any) -> bool:
 def copy_containers(mapper: Any, _class: object = None) -> None:
     """Keeps a copy of each JSON value or array, because SQLAlchemy forgets one that is changed in place.
 
-    A copy at the first read of the attribute would miss a change through `vars()`. The JSON text is not
-    available either, because the drivers of PostgreSQL decode it themselves.
+    A copy at the first read of the attribute would miss a change through `vars()`, and one at the first lock
+    would miss a change before it.
     """
     sqlalchemy = sys.modules["sqlalchemy"]
     kinds = {one.key: one.columns[0].type for one in mapper.column_attrs}
@@ -213,8 +214,9 @@ def copy_containers(mapper: Any, _class: object = None) -> None:
         for name, kind in kinds.items()
         if isinstance(getattr(kind, "impl", kind), sqlalchemy.types.Indexable)
     ]
+    plain = {name for name in names if is_plain_json(kinds[name])}
 
-    def copy(state: Any, _context: object = None, only: Any = None) -> None:
+    def copy(state: Any, query: object = None, only: Any = None) -> None:
         values = state.dict
         if only is None:
             copies = state._simba_copies = {}
@@ -223,7 +225,9 @@ def copy_containers(mapper: Any, _class: object = None) -> None:
 
         for name in names:
             if name in values and (only is None or name in only):
-                copies[name] = copy_of(values[name])
+                # Without a query, as in a merge, the program has had the value and may have changed it.
+                decoded = texts.pop(id(values[name]), None) if query is not None and name in plain else None
+                copies[name] = decoded[1] if decoded else copy_of(values[name])
 
     def after_insert(_mapper: object, _connection: object, state: Any) -> None:
         copy(state)
@@ -232,6 +236,8 @@ def copy_containers(mapper: Any, _class: object = None) -> None:
         if not state.committed_state.keys().isdisjoint(names):
             copy(state, only=state.committed_state)
 
+    if plain:
+        record_texts()
     if names:
         # First, because other listeners may change the value, or wrap it in a type that is slow to copy.
         for event in "load", "refresh":

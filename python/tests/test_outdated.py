@@ -1,23 +1,29 @@
 """Objects of SQLAlchemy that are older than their lock. Django's are in `django_project`."""
 
 import asyncio
+import json
 from contextlib import nullcontext, suppress
 from copy import deepcopy
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
+from typing import Any
 from uuid import uuid4
 
+import psycopg.types.json
 import pytest
 import sqlalchemy as sa
+from conftest import TIMEOUT
+from sqlalchemy.dialects.postgresql import JSONB
 from sqlalchemy.ext.asyncio import AsyncSession
 from sqlalchemy.ext.mutable import MutableDict
-from sqlalchemy.orm import DeclarativeBase, Session, mapped_column
+from sqlalchemy.orm import DeclarativeBase, Session, make_transient_to_detached, mapped_column
 from sqlalchemy.orm.attributes import flag_modified
 from test_fencing import engine  # noqa: F401
 from test_kept_locks import async_engine
-from test_transactions import bank, elsewhere, fresh_reads  # noqa: F401
+from test_transactions import Bank, bank, elsewhere, fresh_reads  # noqa: F401
 
 import simba_lease as simba
+from simba_lease import _json_texts
 from simba_lease._assignments import UNKNOWN, Assignments
 from simba_lease._values import copy_of, has_changed, value_of
 
@@ -268,6 +274,123 @@ def test_only_a_change_that_loses_the_rivals_is_refused(bank, model, change, has
 
     with refusal(has_rival and is_lost):
         request(lambda: has_rival and elsewhere(request, lambda: None))
+
+
+def documents(bank: Bank, kind: Any, rows: int = 1) -> Any:
+    """Returns a model with a JSON column, whose rows are numbered from 1."""
+
+    class Base(DeclarativeBase):
+        pass
+
+    class Document(Base):
+        __tablename__ = f"{bank.table.name}_document"
+        id = mapped_column(sa.Integer, primary_key=True)
+        data = mapped_column(kind)
+
+    bank.client.ready(TIMEOUT)
+    Base.metadata.create_all(bank.engine)
+    with Session(bank.engine) as session, session.begin():
+        session.add_all(Document(id=n, data={"a": [n]}) for n in range(1, rows + 1))
+    return Document
+
+
+@pytest.mark.parametrize("has_rival", [False, True])
+@pytest.mark.parametrize("is_over_limit", [False, True])
+def test_a_load_keeps_the_json_text_and_copies_only_what_exceeds_the_limit(
+    bank: Bank, monkeypatch: pytest.MonkeyPatch, is_over_limit: bool, has_rival: bool
+) -> None:
+    model = documents(bank, sa.JSON().with_variant(JSONB, "postgresql"), rows=3)
+    if is_over_limit:
+        monkeypatch.setattr(_json_texts, "_MAX_BYTES", 500)
+
+    with refusal(has_rival), Session(bank.engine) as session, session.begin():
+        rows = session.scalars(sa.select(model).order_by(model.id)).all()
+        is_text = [type(sa.inspect(row)._simba_copies["data"]) is str for row in rows]
+        assert is_text == [True, True, not is_over_limit] and not _json_texts.texts
+
+        for row in rows:
+            append_without_reading_the_attribute(row)
+        if has_rival:
+            with bank.engine.begin() as other:
+                other.execute(sa.update(model).filter_by(id=3).values(data={"a": [3], "b": 1}))
+        with bank.lock():
+            session.flush()
+
+
+def test_a_json_text_without_an_object_is_forgotten_at_the_next_statement(bank: Bank) -> None:
+    model = documents(bank, sa.JSON)
+    with bank.engine.connect() as db:
+        db.scalar(sa.select(model.data))
+        assert _json_texts.texts
+        db.scalar(sa.select(model.id))
+        assert not _json_texts.texts
+
+
+class WithDefaults(sa.TypeDecorator[Any]):
+    impl = sa.JSON
+    cache_ok = True
+
+    def process_result_value(self, value: Any, _dialect: object) -> Any:
+        value.setdefault("theme", "dark")
+        return value
+
+
+@pytest.mark.parametrize("is_variant", [False, True])
+def test_what_a_type_adds_to_a_loaded_json_value_is_no_rival(bank: Bank, is_variant: bool) -> None:
+    kind = sa.JSON().with_variant(WithDefaults(), bank.engine.name) if is_variant else WithDefaults()
+    model = documents(bank, kind)
+
+    with Session(bank.engine) as session, session.begin():
+        document = session.get(model, 1)
+        with bank.lock():
+            append_in_place(document)
+
+
+def test_a_merged_json_value_is_not_taken_for_its_text(bank: Bank) -> None:
+    model = documents(bank, sa.JSON)
+
+    with Session(bank.engine) as session, session.begin():
+        data = session.scalar(sa.select(model.data))
+        data["b"] = 1
+        # The driver sends this, so the text is still known.
+        cursor = session.connection().connection.cursor()
+        cursor.execute(f"update {model.__tablename__} set data = '{json.dumps(data)}'")
+
+        cached = model(id=1, data=data)
+        make_transient_to_detached(cached)
+        document = session.merge(cached, load=False)
+        with bank.lock():
+            append_in_place(document)
+
+
+def test_the_programs_own_json_decoder_stays(bank: Bank, monkeypatch: pytest.MonkeyPatch) -> None:
+    def decode(_text: object) -> str:
+        return "its own"
+
+    monkeypatch.setattr(psycopg.types.json._JsonLoader, "_loads", decode)
+    model = documents(bank, sa.JSON)
+    options = {} if bank.engine.name == "postgresql" else {"json_deserializer": decode}
+
+    with Session(sa.create_engine(bank.engine.url, poolclass=sa.NullPool, **options)) as session:
+        assert session.get(model, 1).data == "its own"
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        *('{"ä": [1, 2.5, null]}', '"a"', "null", " [1]", "[1]\n", "[1] 2", "[1", "", "\ufeff[]", 5, None),
+        *('["ä"]'.encode(encoding) for encoding in ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "latin-1")),
+        bytearray(b"[1]"),
+    ],
+)
+def test_the_recording_decoder_agrees_with_json_loads(data: Any) -> None:
+    def outcome(decode: Any) -> object:
+        try:
+            return decode(data)
+        except (TypeError, ValueError) as error:
+            return repr(error)
+
+    assert outcome(_json_texts._recording(json.loads)) == outcome(json.loads)
 
 
 def deposit_elsewhere(bank, model):
