@@ -154,11 +154,15 @@ def _writes(state: Any, fenced: Mapping[str, object]) -> dict[str, _Write]:
     return writes
 
 
+def is_expression(value: object) -> bool:
+    is_clause = isinstance(value, sys.modules["sqlalchemy"].sql.ClauseElement)
+    return is_clause or hasattr(value, "__clause_element__")
+
+
 def _is_computed(column: Any, value: object) -> bool:
-    is_expression = isinstance(value, sys.modules["sqlalchemy"].sql.ClauseElement)
     is_timestamp = isinstance(column.type, sys.modules["sqlalchemy"].DateTime)
     is_automatic = is_timestamp and (column.onupdate is not None or column.server_onupdate is not None)
-    return is_expression or hasattr(value, "__clause_element__") or is_automatic
+    return is_expression(value) or is_automatic
 
 
 def _stored_values(
