@@ -42,7 +42,9 @@ impl Old<'_> {
 
         if status.failures > 0 {
             job.health.failed = self.failed_time(job);
-            job.health.has_failed_manually = self.failures().any(|run| run.manual);
+            // A mark or a wrong clock can put the end of a manual failure before the last success.
+            job.health.has_failed_manually =
+                history.failing_since.is_none() || self.failures().any(|run| run.manual);
         }
     }
 

@@ -32,6 +32,12 @@ impl Old<'_> {
         times.extend(list.cleared.iter().map(|time| (time, true)));
         times.sort_by_key(|(time, _)| time.scheduled);
 
+        // An earlier attempt may have done the work.
+        for run in job.run.iter_mut().chain(&mut job.restart) {
+            run.is_uncertain |=
+                list.times.iter().any(|time| time.scheduled == run.scheduled && time.is_uncertain);
+        }
+
         let runs = job.run.iter().chain(&job.restart).filter(|run| run.kind == Kind::Scheduled);
         let started = Vec::from_iter(runs.map(|run| run.scheduled));
         times.retain(|(time, _)| !started.contains(&time.scheduled));

@@ -35,6 +35,7 @@ fn compare(scene: &Scene, job: &ScheduleRecord) {
     {
         scene.note(difference.cause.unwrap_or(UNEXPLAINED), format_args!("{}", difference.text));
         if difference.cause.is_none() {
+            scene.note("old records", format_args!("{job:?}"));
             scene.site.state().violate(format!(
                 "{UNEXPLAINED}: {} at {}: {}",
                 job.name,
@@ -63,6 +64,18 @@ fn sweep(seeds: Range<u64>) {
 #[test]
 fn more_worlds_convert_whole() {
     sweep(0..30);
+}
+
+#[test]
+fn a_restart_stays_uncertain_after_an_uncertain_attempt() {
+    assert_eq!(simulate(106_769_676_619, false).violation, None);
+}
+
+#[test]
+fn a_manual_failure_that_seems_older_than_the_last_success_keeps_the_job_failing() {
+    for seed in [106_769_676_374, 106_769_677_531] {
+        assert_eq!(simulate(seed, false).violation, None);
+    }
 }
 
 #[test]
