@@ -151,13 +151,10 @@ impl<'a> JobPlan<'a> {
         let notices = self.preview.notices.iter();
         notes.extend(notices.map(|(time, what)| format!("{} is {what}", self.time(*time))));
 
-        if let Some((times, run)) = self.preview.collapsed.zip(self.preview.runs.first()) {
-            let times = self.range(times.first, times.last, times.count as usize);
-            notes.push(format!("the run for {} has waited, and also stands for {times}", self.time(*run)));
-        }
         if let Some(time) = self.preview.cancelled_retry {
             notes.push(format!(
-                "the run for {} waits for a retry, which is cancelled unless only hooks or mail change",
+                "the run for {} waits for a retry, which is cancelled if the schedule, lock, slots, retries, retry_delay \
+                 or progress_timeout changes",
                 self.time(time)
             ));
         }

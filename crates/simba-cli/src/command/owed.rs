@@ -93,7 +93,7 @@ pub(super) fn to_json(job: &ScheduleRecord, now: PlannedInstant) -> Value {
             "manual": time.is_manual,
             "uncertain": time.is_uncertain,
             "final": time.is_final,
-            "passed_over": matches!(forecast, Forecast::NoRestart | Forecast::Skipped | Forecast::Collapses(_)),
+            "passed_over": matches!(forecast, Forecast::NoRestart | Forecast::Skipped),
         })
     };
     json!({
@@ -163,7 +163,6 @@ fn rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -> Vec<Row> 
             Forecast::Running => "in progress",
             Forecast::NoRestart => "will not run by itself, unless you edit the job",
             Forecast::Skipped => "will be skipped",
-            Forecast::Collapses(run) => &format!("the run for {} stands for it", output::local(when, run)),
             Forecast::Open => "may still run by itself",
         };
         Row {
@@ -189,8 +188,6 @@ enum Forecast {
     Running,
     NoRestart,
     Skipped,
-    /// Into the run for this time.
-    Collapses(PlannedInstant),
     Open,
 }
 
@@ -207,11 +204,6 @@ impl Forecast {
         }
         let Some(preview) = preview else { return Self::Open };
 
-        if let Some((times, run)) = preview.collapsed.zip(preview.runs.first())
-            && (times.first..=times.last).contains(&time.scheduled)
-        {
-            return Self::Collapses(*run);
-        }
         if preview.skipped.iter().any(|run| run.covers(time.scheduled)) { Self::Skipped } else { Self::Open }
     }
 }

@@ -319,7 +319,7 @@ impl<C: Calendar> Account<C> {
         times_from(&self.calendar, first).find(|time| !self.has_succeeded(*time))
     }
 
-    /// The latest time that is pending. Earlier ones collapse into its run. For all times that lack a
+    /// The latest time that is pending. It displaces the earlier ones. For all times that lack a
     /// success, see [`owed_list`](Self::owed_list).
     #[must_use]
     pub fn owed(&self) -> Option<PlannedInstant> {

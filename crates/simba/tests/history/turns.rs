@@ -74,7 +74,7 @@ async fn jobs_that_share_a_lock_all_run_but_not_together() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wait_is_shown_and_its_times_collapse_into_one_run() {
+async fn a_wait_is_shown_and_the_times_that_it_displaces_are_owed() {
     for missed in [Missed::Once, Missed::Skip, Missed::YoungerThan(secs(5))] {
         let lab = Lab::new();
         let a = lab.node("a");
@@ -94,11 +94,57 @@ async fn a_wait_is_shown_and_its_times_collapse_into_one_run() {
         lab.run_for(secs(270)).await;
         drop(held);
         lab.run_for(secs(15)).await;
-        assert_eq!(reports.seen(), [(300, "succeeded", 1)], "{missed:?}");
+        assert_eq!(reports.seen(), [(100, "missed", 1), (300, "succeeded", 1)], "{missed:?}");
         let found = history(&a).await;
         assert_eq!(found.waiting(), None);
-        assert!(found.runs[0].note.as_ref().unwrap().contains("stands for 3"));
+        assert!(found.runs[0].note.as_ref().unwrap().contains("for its turn"));
+        assert_eq!(owed(&a, 395).await, [at(100), at(200)]);
     }
+}
+
+async fn owed(simba: &Simba, now: u64) -> Vec<simba::PlannedInstant> {
+    record(simba, "job").await.owed(at(now)).iter().map(|time| time.scheduled).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_time_of_a_long_wait_runs_or_is_owed() {
+    for (missed, runs) in [(Missed::Once, 1), (Missed::Skip, 1), (up_to(3), 3)] {
+        for by_lock in [true, false] {
+            let lab = Lab::new();
+            let a = lab.node("a");
+            let log = Log::default();
+            let restricted =
+                |name, when| if by_lock { locked(&a, name, when) } else { named(&a, name, when) };
+            a.set_max_running(NonZeroU32::new(1).filter(|_| !by_lock));
+
+            drop(Witness::default().start(restricted("other", "every 600s at 5s"), 400));
+            lab.run_for(secs(6)).await;
+            drop(log.start(restricted("job", "every 10s").missed(missed), Duration::ZERO));
+            lab.run_for(secs(403)).await;
+
+            let times = Vec::from_iter((10..=400).step_by(10));
+            let (displaced, started) = times.split_at(times.len() - runs);
+            assert_eq!(log.seen(), Vec::from_iter(started.iter().copied().map(Some)), "{missed:?}");
+            assert_eq!(owed(&a, 409).await, Vec::from_iter(displaced.iter().copied().map(at)), "{missed:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_displaced_time_of_an_earlier_expression_is_owed() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let held = hold(&lab).await;
+    let election = Log::default().start(locked(&a, "job", "every 100s"), secs(1));
+    lab.run_for(secs(110)).await;
+
+    locked(&a, "job", "every 100s at 90s").replace(&election, (), |_, ()| async {}).unwrap();
+    lab.run_for(secs(190)).await;
+    drop(held);
+    lab.run_for(secs(15)).await;
+
+    assert_eq!(outcomes(&a).await, [(100, "missed"), (190, "missed"), (290, "succeeded")]);
+    assert_eq!(owed(&a, 315).await, [at(100), at(190)]);
 }
 
 #[tokio::test(start_paused = true)]

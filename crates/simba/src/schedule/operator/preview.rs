@@ -43,12 +43,9 @@ pub struct Preview {
     /// The past times that would not run: [missed](RunOutcome::Missed) ones, and
     /// [those that you have asked to skip](RunOutcome::Paused) with a pause, a switch or a new expression.
     pub skipped: Vec<Run>,
-    /// The past times that have passed during a wait, and collapse into the first of the
-    /// [`runs`](Self::runs). The history gets no entry for them.
-    pub collapsed: Option<Span>,
     /// Why a time would not run, as the leader would log it.
     pub notices: Vec<(PlannedInstant, String)>,
-    /// The time of a run that waits for its retry, which the change would cancel.
+    /// The time of a run that waits for its retry, which the change may cancel.
     pub cancelled_retry: Option<PlannedInstant>,
     /// The first run in the future. `None` during a pause that has no end.
     pub next: Option<PlannedInstant>,
@@ -99,7 +96,6 @@ impl Preview {
             change: DefinitionChange::New,
             differences: Vec::new(),
             runs: Vec::new(),
-            collapsed: None,
             skipped: Vec::new(),
             notices: Vec::new(),
             cancelled_retry: None,
@@ -164,9 +160,6 @@ impl Preview {
     pub fn disable(&mut self) {
         let skipped = |time| Run::skipped(Span::single(time), FencingToken::FIRST, RunOutcome::Paused);
         self.skipped.extend(self.runs.drain(..).map(skipped));
-        self.skipped.extend(
-            self.collapsed.take().map(|times| Run::skipped(times, FencingToken::FIRST, RunOutcome::Paused)),
-        );
         self.next = None;
     }
 
@@ -204,7 +197,7 @@ impl Preview {
             if let Some(times) = agenda.account().unclaimed_before(planned)
                 && missed > 0
             {
-                self.pass_over(times, job, takeover);
+                self.skipped.push(Run::skipped(times, token, RunOutcome::Missed));
             }
 
             let is_abandoned = agenda.restarts(planned)
@@ -221,21 +214,6 @@ impl Preview {
         self.skipped.retain(|run| !job.history.covers_skipped(run));
         let skipped = self.skipped.drain(..);
         self.skipped = skipped.flat_map(|run| without_successes(run, agenda.account(), job)).collect();
-    }
-
-    /// Enters the times that a later run replaces. They are missed, unless a leader is waiting to run one of
-    /// them, and no new definition ends that wait.
-    fn pass_over(&mut self, times: Span, job: &ScheduleRecord, takeover: &Takeover<'_>) {
-        let mut missed = Some(times);
-        if self.change == DefinitionChange::Unchanged
-            && let Some(waiting) = job.history.waiting().and_then(|waiting| waiting.scheduled)
-            && (times.first..=times.last).contains(&waiting)
-        {
-            missed = Span::before(takeover.when, times.first, waiting);
-            self.collapsed = Span::of(takeover.when, waiting, times.last);
-        }
-
-        self.skipped.extend(missed.map(|times| Run::skipped(times, takeover.token, RunOutcome::Missed)));
     }
 }
 

@@ -52,8 +52,6 @@ pub(super) struct Turn<'a> {
     lock: Option<Arc<LockTerm>>,
     /// `None` if nothing restricts the schedule.
     waited: Option<Duration>,
-    /// How many scheduled times have collapsed into this run during the wait.
-    pub(super) collapsed: u32,
 }
 
 impl Turn<'_> {
@@ -67,13 +65,8 @@ impl Turn<'_> {
 
     /// What the history says about the wait.
     pub(super) fn note(&self) -> Option<String> {
-        let waited = Roughly(self.waited.filter(|waited| *waited >= NOTICEABLE_WAIT || self.collapsed > 0)?);
-        Some(match self.collapsed {
-            0 => format!("waited {waited} for its turn"),
-            earlier => {
-                format!("waited {waited} for its turn, and stands for {} scheduled times", earlier + 1)
-            }
-        })
+        let waited = self.waited.filter(|waited| *waited >= NOTICEABLE_WAIT)?;
+        Some(format!("waited {} for its turn", Roughly(waited)))
     }
 }
 
@@ -160,7 +153,7 @@ impl TermRunner<'_> {
         time: PlannedInstant,
         purpose: Purpose,
     ) -> Result<Option<Turn<'_>>, RunnerExit> {
-        let mut turn = Turn { lead: self, time, lock: None, waited: None, collapsed: 0 };
+        let mut turn = Turn { lead: self, time, lock: None, waited: None };
         if !self.plan.member.is_restricted() {
             // A limit may come during the run, and then its end moves the queue.
             self.plan.member.set(QueueStage::Running, time);

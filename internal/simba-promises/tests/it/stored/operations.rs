@@ -79,7 +79,7 @@ pub(super) fn continues_what_was_left_open(url: &str, waiting: u64) {
     );
     assert_eq!(shell.succeed("cat alerts"), "failing\nrecovered\n");
 
-    // The times of later years collapse into the run that waits.
+    // The time of a later year displaces the run that waits.
     let latest = waiting + (BootClock.unix_millis() - waiting) / YEAR * YEAR;
     assert_eq!(shell.succeed("cat runs"), format!("ledger@{latest}\n"));
 }

@@ -207,11 +207,13 @@ fn more_worlds_with_scripts_break_no_rule() {
 
 #[test]
 fn more_worlds_at_documented_limits_count_their_causes() {
+    let mut unreached = Vec::new();
     for Excused { seed, cause, .. } in EXCUSED {
         let report = world::simulate(*seed, false);
         assert_eq!(report.violation, None, "seed {seed}");
-        assert!(report.counts.contains_key(cause), "seed {seed} no longer reaches {cause:?}");
+        unreached.extend((!report.counts.contains_key(cause)).then_some((seed, cause)));
     }
+    assert!(unreached.is_empty(), "these seeds no longer reach their causes: {unreached:?}");
 }
 
 #[test]

@@ -27,8 +27,8 @@ use super::{
     },
     world::script::{
         Event::{
-            BreakWrites, ClockAhead, Crash, DenyClaims, Edit, HoldLock, MarkDone, Partition, Pin, Retire,
-            RunFor, StepDown, Stop, Trigger,
+            BreakWrites, ClockAhead, Crash, DenyClaims, Edit, HoldLock, MarkDone, Partition, Pin,
+            PlannedEdit, Retire, RunFor, StepDown, Stop, Trigger,
         },
         Script,
     },
@@ -188,9 +188,20 @@ pub(super) const EXCUSED: &[Excused] = &[
     },
     // After an edit, a run waits for its lock until the next time, and `last=N` selects its runs again.
     Excused {
-        seed: 2_092_601_173_257,
+        seed: 1_100_000_000_040,
         cause: "excused: another time came while a planned run waited",
-        script: None,
+        script: Some(Script {
+            hosts: 1,
+            jobs: &[ScriptedJob {
+                when: "every 20s at 10s",
+                options: |options| {
+                    options.missed = up_to(3);
+                    options.lock = lock();
+                },
+                attempts: &[Succeeds(1)],
+            }],
+            events: &[(15, HoldLock(55)), (58, PlannedEdit("every 20s at 5s"))],
+        }),
     },
     // A step-down delays a time, and a slow restart then delays the two before it.
     Excused {

@@ -33,6 +33,8 @@ pub(in crate::jobs) enum Event {
     RunFor(u64),
     MarkDone(u64),
     Edit(&'static str),
+    /// The operator runs `simba cron --plan` first.
+    PlannedEdit(&'static str),
     /// The job returns immediately.
     Retire,
     /// The other hosts disable the job.
@@ -93,8 +95,11 @@ impl World {
             Event::Trigger => self.trigger(0, None),
             Event::RunFor(second) => self.trigger(0, Some(WALL + second * 1_000)),
             Event::MarkDone(second) => self.mark_done(0, WALL + second * 1_000).await,
-            Event::Edit(expression) => {
+            Event::Edit(expression) | Event::PlannedEdit(expression) => {
                 self.jobs[0].settings.when = expression.parse::<When>().unwrap();
+                if matches!(event, Event::PlannedEdit(_)) {
+                    self.plan(0).await;
+                }
                 self.enable(0, 0);
             }
             Event::Retire => {
