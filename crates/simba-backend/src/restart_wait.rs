@@ -22,6 +22,16 @@ impl RestartWait {
         Self { since_micros, failure }
     }
 
+    /// How long ago the wait began, at least.
+    #[must_use]
+    pub const fn age(&self) -> Duration {
+        if self.since_micros < 0 {
+            Duration::ZERO
+        } else {
+            Duration::from_micros(self.since_micros.unsigned_abs())
+        }
+    }
+
     /// The rest of the wait, for a session with this lease duration.
     #[must_use]
     pub const fn left(&self, lease: Duration) -> Duration {

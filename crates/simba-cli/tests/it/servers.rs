@@ -11,6 +11,7 @@ mod many_names;
 mod outages;
 mod raises;
 mod redis_claims;
+mod redis_reboot;
 mod redis_restart;
 mod redis_silence;
 mod restores;

@@ -72,6 +72,11 @@ pub struct RecordedPlan {
     /// Set when that leader gives up its term for any reason, if a run waits or is about to be due.
     #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "Option::is_none"))]
     pub handed_over: Option<Moved>,
+    /// Whether that leader's term has ended gracefully. Only a store that forgets writes in a crash gets this
+    /// note, which shows there that it has all claims of that term.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
+    #[doc(hidden)]
+    pub stopped: bool,
     /// The time of that leader's first run under a fixed delay, without the spread.
     #[cfg_attr(
         feature = "serde",
@@ -152,6 +157,7 @@ impl RecordedPlan {
             lock: None,
             moved: None,
             handed_over: None,
+            stopped: false,
             first_run: None,
             gave_up: None,
             inherited: None,

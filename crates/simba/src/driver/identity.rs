@@ -9,7 +9,8 @@
 //! before.
 
 use simba_backend::{
-    DynBackend, Effect, Failure, FailureKind, Identity, IdentityState, Profile, RestartWait, Roughly, StoreId,
+    DynBackend, Effect, Failure, FailureKind, Identity, IdentityState, PlannedInstant, Profile, RestartWait,
+    Roughly, StoreId,
 };
 use simba_core::Instant;
 use std::{sync::Mutex, time::Duration};
@@ -39,6 +40,8 @@ struct Memory {
     restart_wait: Option<RestartWait>,
     /// When the store grants leases to the last session, and why not before.
     grants_from: Option<(Instant, Failure)>,
+    /// See [`KnownStore::forgotten_until`].
+    forgotten_until: Option<PlannedInstant>,
 }
 
 /// Covers a store whose clock is slower, and which reads it less often.
@@ -59,10 +62,22 @@ impl KnownStore {
         lock(&self.memory).found.clone()
     }
 
+    /// Whether a crash of the server would lose the records of many minutes.
+    pub(crate) fn is_volatile(&self) -> bool {
+        lock(&self.memory).found.as_ref().is_some_and(|found| found.volatility.is_some())
+    }
+
+    /// When such a server last started before this client first reached it. It may have lost any earlier
+    /// write, and this client has seen none of them.
+    pub(crate) fn forgotten_until(&self) -> Option<PlannedInstant> {
+        lock(&self.memory).forgotten_until
+    }
+
     /// Returns the store's identity and what there is to report, or why no session may be opened on it.
     pub(super) async fn check(
         &self,
         backend: &dyn DynBackend,
+        wall: impl Fn() -> PlannedInstant,
         limit: Duration,
     ) -> Result<(Option<StoreId>, Option<Event>), Failure> {
         let _asking = self.asking.lock().await;
@@ -73,12 +88,24 @@ impl KnownStore {
         match bounded(limit, self.ask(backend, limit)).await {
             Ok(mut found) => {
                 found.check(self.wanted)?;
+                self.note_first_reply(&found, wall());
                 lock(&self.memory).fresh = Some(found.state.clone());
                 lock(&self.memory).restart_wait = found.restart_wait.take();
                 Ok((found.id(), self.remember(found)))
             }
             Err(failure) if self.must_ask_again(&failure) => Err(Failure { effect: Effect::None, ..failure }),
             Err(_) => Ok((None, None)),
+        }
+    }
+
+    fn note_first_reply(&self, found: &Identity, now: PlannedInstant) {
+        let mut memory = lock(&self.memory);
+        if memory.found.is_none()
+            && found.volatility.is_some()
+            && let Some(wait) = &found.restart_wait
+        {
+            let age = u64::try_from(wait.age().as_millis()).unwrap_or(u64::MAX);
+            memory.forgotten_until = PlannedInstant::from_millis(now.as_millis().saturating_sub(age));
         }
     }
 

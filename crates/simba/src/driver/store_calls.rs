@@ -71,8 +71,9 @@ async fn call_store(
     Ok(match request {
         Request::Open { lease } => {
             let begun = shared.clock.now();
+            let check = shared.store.check(backend, || shared.clock.wall(), limit * (OPEN_LIMIT_FACTOR - 1));
             // In a box, because every call would carry its size.
-            let (id, event) = Box::pin(shared.store.check(backend, limit * (OPEN_LIMIT_FACTOR - 1))).await?;
+            let (id, event) = Box::pin(check).await?;
             if let Some(event) = event {
                 shared.events.publish(event);
             }

@@ -6,6 +6,9 @@
 //!
 //! If that policy could drop the run, or a retry is pending, a failed write is repeated for as long as the
 //! engine keeps the lease. Otherwise a pooler that restarts during a deploy would be enough to lose it.
+//!
+//! A store that forgets writes in a crash also gets a note of each graceful end. Without it, a new process
+//! could not tell a host that was shut down from a run whose claim the store has lost.
 
 use std::sync::{
     Arc, Mutex,
@@ -81,6 +84,10 @@ impl NextRun {
     async fn pass_on(&self, journal: &Arc<Journal>, runs: &Runs) {
         if self.term.revoked().await.is_loss() {
             return;
+        }
+
+        if self.term.shared().store.is_volatile() {
+            journal.change(Change::Stops(self.term.token()));
         }
 
         // The program may exit before the journal repeats a write that has failed.

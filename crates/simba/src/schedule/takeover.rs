@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use simba_backend::{Claim, FencingToken, NodeLabel, PlannedInstant, RecordVersion};
+use simba_backend::{Claim, FencingToken, NodeLabel, PlannedInstant, RecordVersion, Repeat};
 use simba_core::schedule::{
     Account, Agenda, Calendar, History, Moved, Pause, Policy, RecordedPlan, Run, RunOutcome, Span,
     SwitchedOffBy, has_time,
@@ -45,6 +45,8 @@ pub(super) struct Takeover<'a> {
     /// Since when this node has had the schedule, and this definition of it.
     pub(super) candidate_since: PlannedInstant,
     pub(super) defined_at: PlannedInstant,
+    /// The store may have lost any claim up to this time, and this node has seen none of them.
+    pub(super) forgotten_until: Option<PlannedInstant>,
     /// How long a standby may take to acquire a free lease.
     pub(super) handover_time: Duration,
     /// When this definition began to lead.
@@ -98,6 +100,7 @@ impl Takeover<'_> {
         self.install(&mut start, behind.as_ref());
         let installed = start.installed;
         self.skip_while_off(&mut start);
+        self.give_up_forgotten(&mut start, pause);
         self.enter_pending_runs(&mut start.agenda, pause);
 
         let is_own = |time| has_time(self.when, time) && Some(time) > start.installed;
@@ -249,7 +252,7 @@ impl Takeover<'_> {
         let is_kept = |time: &PlannedInstant| !paused.account().is_paused_at(*time);
 
         if let Some((waiting, handover)) = self.waiting_run().zip(self.handover()) {
-            // Later times have collapsed into it. A fixed delay has none, and nothing that could be claimed.
+            // Later times have displaced it. A fixed delay has none, and nothing that could be claimed.
             let former = self.former_plan().and_then(|plan| plan.pattern.parse::<When>().ok());
             if let Some(latest) = former.as_ref().unwrap_or(self.when).last_until(handover.at) {
                 for time in [waiting, latest].into_iter().filter(is_kept) {
@@ -339,6 +342,28 @@ impl Takeover<'_> {
         start.notices.retain(|(time, _)| !run.covers(*time));
         start.notices.extend(run.note.clone().map(|note| (times.first, note)));
         start.skipped.insert(0, run);
+    }
+
+    /// A leader that has not stopped before the store restarted may have run any time until then.
+    fn give_up_forgotten(&self, start: &mut Start, read: &PauseRead) {
+        let is_known = |until: &PlannedInstant| {
+            self.history.plan.as_ref().is_some_and(|plan| plan.stopped || plan.elected > Some(*until))
+        };
+        let may_repeat = self.policy.repeat == Repeat::Unfinished;
+        let Some(until) = self.forgotten_until.filter(|until| !may_repeat && !is_known(until)) else {
+            return;
+        };
+
+        let mut agenda = start.agenda.clone();
+        agenda.read_pause(read.version, read.pause.as_ref(), read.asked_at, self.now);
+        let Some(times) = open_until(&agenda, until.min(self.now)) else { return };
+
+        let why =
+            "the store has restarted without an append-only file, and may have lost the record of this run";
+        let run = self.uncertain(times, why);
+        start.notices.extend(run.note.clone().map(|note| (times.first, note)));
+        start.skipped.extend(self.paused_entry(&agenda, read).into_iter().chain([run]));
+        start.set_installed(Some(times.last));
     }
 
     /// Whether this expression replaces one that has itself replaced another since the last run.
@@ -447,12 +472,14 @@ impl Takeover<'_> {
         agenda.set_installed(plan.installed.max(self.switched_off_until()));
 
         agenda.read_pause(read.version, read.pause.as_ref(), read.asked_at, self.former_until());
-        if let Some(times) = agenda.account().paused() {
-            let mut paused = Run::skipped(times, self.token, RunOutcome::Paused);
-            paused.error = read.pause.as_ref().and_then(|pause| pause.reason.clone());
-            entries.push(paused);
-        }
+        entries.extend(self.paused_entry(&agenda, read));
         Some(agenda)
+    }
+
+    fn paused_entry(&self, agenda: &Agenda<When>, read: &PauseRead) -> Option<Run> {
+        let mut paused = Run::skipped(agenda.account().paused()?, self.token, RunOutcome::Paused);
+        paused.error = read.pause.as_ref().and_then(|pause| pause.reason.clone());
+        Some(paused)
     }
 }
 

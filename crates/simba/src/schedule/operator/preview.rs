@@ -133,6 +133,7 @@ impl Preview {
             token: job.token.or(next_token).unwrap_or(FencingToken::FIRST),
             candidate_since: now,
             defined_at: now,
+            forgotten_until: None,
             handover_time: Duration::ZERO,
             began_at: now,
             now,

@@ -235,6 +235,7 @@ impl TermRunner<'_> {
             token: self.term.token(),
             candidate_since: self.context.started_at,
             defined_at: self.plan.started_at,
+            forgotten_until: self.shared.store.forgotten_until(),
             handover_time: FailureStreak::cooldown(self.shared.timing.renew()),
             began_at: self.began_at,
             now: self.now(),

@@ -55,6 +55,8 @@ pub(crate) enum Change {
     Moves(FencingToken, Option<Moved>),
     /// This term has ended gracefully, before this run.
     HandsOver(FencingToken, Moved),
+    /// This term has ended gracefully, and claims nothing more.
+    Stops(FencingToken),
     /// A claim that lies ahead has held up this term's runs since this time, or does no more.
     HeldUp(FencingToken, Option<PlannedInstant>),
     /// This term's node has had another expression than its plan since this time, or has it no more.
@@ -103,6 +105,11 @@ impl Change {
             Self::Waits(token, waiting) => history.set_waiting(*token, waiting.clone()),
             Self::Moves(token, moved) => history.set_moved(*token, *moved),
             Self::HandsOver(token, handover) => history.hand_over(*token, *handover),
+            Self::Stops(token) => {
+                if let Some(plan) = history.plan.as_mut().filter(|plan| plan.token == *token) {
+                    plan.stopped = true;
+                }
+            }
             Self::HeldUp(token, since) => {
                 if let Some(plan) = history.plan.as_mut().filter(|plan| plan.token == *token) {
                     plan.held_up_since = *since;
