@@ -16,6 +16,7 @@ mod redis_restart;
 mod redis_silence;
 mod restores;
 mod round_trips;
+mod routine_checks;
 mod tools;
 mod upgrades;
 mod waiters;

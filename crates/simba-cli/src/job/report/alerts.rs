@@ -90,7 +90,8 @@ impl Sender<'_> {
 
         if let Some(watched) = reporter.outages.watched(reporter.election.name()) {
             let deliver = async |route, alert: JobAlert| self.send(&watched.job, route, &alert).await;
-            reporter.outages.alerts.check(&watched.state, deliver).await;
+            let check = reporter.outages.alerts.check(&watched.state, deliver);
+            watched.check_until(reporter.election.ended(), check).await;
         }
         self.forget_delivered();
     }

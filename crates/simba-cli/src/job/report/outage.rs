@@ -3,6 +3,7 @@
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
+    pin::pin,
     rc::Rc,
     sync::Arc,
     time::Duration,
@@ -17,7 +18,7 @@ use simba::{
     },
 };
 use tokio::{
-    sync::{Mutex, RwLock},
+    sync::{Mutex, RwLock, SetOnce},
     task::{JoinSet, spawn_local},
 };
 
@@ -42,6 +43,23 @@ pub(super) struct Watched {
     pub(super) state: Arc<WatchedJob>,
 }
 
+impl Watched {
+    /// Runs a routine check, and drops it at a stop unless it has an alert to deliver. The next process or
+    /// another node finds whatever it would have found.
+    pub(super) async fn check_until(&self, stop: impl Future, check: impl Future<Output = ()>) {
+        let mut check = pin!(check);
+        tokio::select! {
+            biased;
+            _ = stop => {}
+            () = &mut check => return,
+        }
+
+        if self.state.has_undelivered_alerts() {
+            check.await;
+        }
+    }
+}
+
 /// Watches the store for all jobs of this process.
 pub(crate) struct Outages {
     pub(super) alerts: Alerts,
@@ -54,6 +72,8 @@ pub(crate) struct Outages {
     sending: Mutex<()>,
     /// Held for reading during the check of a disabled job.
     checks: RwLock<()>,
+    /// Set when this process is about to exit.
+    exiting: SetOnce<()>,
 }
 
 impl Outages {
@@ -72,6 +92,7 @@ impl Outages {
             disabled: RefCell::default(),
             sending: Mutex::default(),
             checks: RwLock::default(),
+            exiting: SetOnce::new(),
         });
         outages.set_jobs(jobs);
 
@@ -121,17 +142,18 @@ impl Outages {
 
     /// Reports a job that only other hosts run, because all of them may be down.
     async fn watch_disabled(self: Rc<Self>, name: LeaseName) {
-        while let Some(Watched { job, state }) = self.watched(&name).filter(|watched| !watched.job.enabled) {
+        while let Some(watched) = self.watched(&name).filter(|watched| !watched.job.enabled) {
+            let Watched { job, state } = &watched;
             let deliver = async |route, alert: JobAlert| {
-                self.call(&Message::of_job(&job, &self.settings.node, &alert, ""), route, &job).await
+                self.call(&Message::of_job(job, &self.settings.node, &alert, ""), route, job).await
             };
 
             let check = self.checks.read().await;
             // Boxed, so that an idle job takes little memory.
-            Box::pin(self.alerts.check(&state, deliver)).await;
+            Box::pin(watched.check_until(self.exiting.wait(), self.alerts.check(state, deliver))).await;
             drop(check);
 
-            tokio::time::sleep(self.alerts.time_until_check(&state)).await;
+            tokio::time::sleep(self.alerts.time_until_check(state)).await;
         }
         self.disabled.borrow_mut().remove(&name);
     }
@@ -160,6 +182,7 @@ impl Outages {
                 self.report_refusal(exit).await;
             }
 
+            self.exiting.set(()).ok();
             let _no_checks = self.checks.write().await;
             wait_for_leftovers().await;
         };
