@@ -58,19 +58,6 @@ const PROCESS_KEYS: [&str; 3] = ["lease", "renew", "max_running"];
 /// The keys in which the hosts of a job may differ.
 const HOST_KEYS: [&str; 3] = ["enabled", "priority", "preempt_delay"];
 
-/// The keys that say how a run is reported, and not how it runs.
-const REPORT_KEYS: [&str; 9] = [
-    "latest_only",
-    "on_failure",
-    "on_success",
-    "on_alert",
-    "hook_timeout",
-    "remind_after",
-    "store_alerts",
-    "mail_to",
-    "mail_from",
-];
-
 /// Flags of `simba every` whose keys have other names.
 const ALIASES: [(&str, &str); 3] = [("offset", "at"), ("after", "delay"), ("spread", "jitter")];
 
@@ -142,9 +129,9 @@ impl Table<'_> {
     }
 
     /// Hosts compare this text, so its form must stay the same between versions.
-    fn definition(&self, without: &[&str]) -> String {
+    fn definition(&self) -> String {
         let mut values: BTreeMap<_, _> = self.values.iter().map(|(key, (value, _))| (*key, value)).collect();
-        values.retain(|key, _| !HOST_KEYS.contains(key) && !without.contains(key));
+        values.retain(|key, _| !HOST_KEYS.contains(key));
 
         let mut text = serde_json::to_string(&(values, &self.env)).unwrap_or_default();
         text.shrink_to_fit();
@@ -451,8 +438,7 @@ impl Reader<'_> {
             store_alerts,
             mail_to,
             mail_from: mail_from.flatten(),
-            definition: Some(table.definition(&[])),
-            run_definition: Some(table.definition(&REPORT_KEYS)),
+            definition: Some(table.definition()),
         })
     }
 

@@ -49,8 +49,6 @@ pub(crate) struct Job {
     pub(crate) mail_from: Option<Address>,
     /// The keys and values of a job of a file, in a form that does not depend on their order or on the host.
     pub(crate) definition: Option<String>,
-    /// The same without the hooks and the mail.
-    pub(crate) run_definition: Option<String>,
 }
 
 impl Job {
@@ -66,18 +64,19 @@ impl Job {
 
     /// Whether a reload leaves the job as it is.
     fn is_same_as(&self, other: &Self) -> bool {
-        self.definition == other.definition && self.runs_like(other)
+        self.definition == other.definition
+            && self.options == other.options
+            && self.launch() == other.launch()
     }
 
-    /// Whether the two differ at most in how their runs are reported.
-    fn runs_like(&self, other: &Self) -> bool {
-        let mut options = self.options.clone();
-        options.remind_after = other.options.remind_after;
-        options.latest_only = other.options.latest_only;
-
-        self.run_definition == other.run_definition
-            && options == other.options
-            && self.launch() == other.launch()
+    /// Whether a run of the one may be retried with the other's command. The library keeps these settings
+    /// until the run is over.
+    fn shares_retries_with(&self, other: &Self) -> bool {
+        let rules = |job: &Self| {
+            let ScheduleOptions { lock, slots, retries, retry_delay, progress_timeout, .. } = &job.options;
+            (lock.clone(), *slots, *retries, *retry_delay, *progress_timeout)
+        };
+        self.when == other.when && rules(self) == rules(other)
     }
 
     fn has_alerts(&self) -> bool {

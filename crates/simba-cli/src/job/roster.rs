@@ -71,7 +71,7 @@ impl Starter for Runners {
     }
 
     fn replace(&self, handle: &JobHandle, former: &Arc<Job>, job: &Arc<Job>) -> Result<(), Exit> {
-        handle.replace(job, former.runs_like(job))
+        handle.replace(job, former.shares_retries_with(job))
     }
 
     fn stop_after_run(&self, handle: &JobHandle) {

@@ -174,6 +174,29 @@ fn a_reload_that_changes_only_the_alerts_keeps_the_retries() {
 }
 
 #[test]
+fn a_retry_runs_the_corrected_job_unless_a_reload_has_changed_its_rules() {
+    let cases =
+        [("", "right\nsucceeded\n"), ("spread = '1s'", "right\nsucceeded\n"), ("lock = 'db'", "failed\n")];
+    side_by_side(cases, |(edit, expected)| {
+        let sandbox = CliSandbox::new();
+        let job = "[jobs.a]\nafter = '1h'\ninitial_delay = '1s'\nretries = 1\nretry_delay = '1s'\n\
+                   on_success = 'echo $SIMBA_OUTCOME >>seen'\non_failure = 'echo $SIMBA_OUTCOME >>seen'\n\
+                   command = 'echo $BANK >>seen; until [ -e go ]; do sleep 0.05; done; [ $BANK = right ]'\n";
+        write(&sandbox, &format!("{job}env.BANK = 'wrong'"));
+        let cron = start(&sandbox, &[]);
+        until_in(&sandbox, "seen", "wrong\n");
+
+        write(&sandbox, &format!("{job}env.BANK = 'right'\n{edit}"));
+        cron.signal(Signal::HUP);
+        cron.until_it_says("1 changed");
+
+        fs::write(sandbox.path("go"), "").unwrap();
+        until_in(&sandbox, "seen", "ed\n");
+        assert_eq!(sandbox.read("seen"), format!("wrong\n{expected}"), "{}", cron.err());
+    });
+}
+
+#[test]
 fn a_reload_lets_runs_finish_and_keeps_unchanged_leases() {
     let sandbox = CliSandbox::new();
     write(&sandbox, &format!("{SLOW}{QUICK}[jobs.gone]\nevery = '1h'\ncommand = 'true'"));

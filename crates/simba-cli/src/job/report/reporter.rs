@@ -61,7 +61,7 @@ impl Reporter {
         watched.clone()
     }
 
-    pub(super) fn job(&self) -> Arc<Job> {
+    pub(crate) fn job(&self) -> Arc<Job> {
         Arc::clone(&self.job.borrow())
     }
 
