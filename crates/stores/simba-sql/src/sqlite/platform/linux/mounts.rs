@@ -104,7 +104,7 @@ fn network_name(magic: u64) -> Option<&'static str> {
 }
 
 fn shared_mount(path: &Path) -> Option<&'static str> {
-    let mounts = fs::read_to_string("/proc/self/mountinfo").ok()?;
+    let mounts = fs::read("/proc/self/mountinfo").ok()?;
     let kind = mounted_type(&mounts, &mount_of(path)?)?;
     let shared = SHARED.iter().find(|shared| shared.eq_ignore_ascii_case(kind)).copied()?;
     Some(if shared == "fakeowner" {
@@ -157,15 +157,17 @@ fn mount_of(path: &Path) -> Option<Mount> {
 /// The type of a mounted file system, by the text of `/proc/self/mountinfo`. The id is the first word of a
 /// line, and the device the third. The type follows a dash, and any number of optional words may precede the
 /// dash. A blank in a path is `\040`.
-fn mounted_type<'t>(text: &'t str, mount: &Mount) -> Option<&'t str> {
-    let line = text.lines().find(|line| {
-        let mut words = line.split(' ');
-        match mount {
-            Mount::Id(id) => words.next().and_then(|word| word.parse().ok()) == Some(*id),
-            Mount::Device(device) => words.nth(2) == Some(device),
-        }
+fn mounted_type<'t>(mounts: &'t [u8], mount: &Mount) -> Option<&'t str> {
+    // A path may have any bytes.
+    let words = |line: &'t [u8]| {
+        line.split(|byte| *byte == b' ').map(|word| str::from_utf8(word).unwrap_or_default())
+    };
+
+    let line = mounts.split(|byte| *byte == b'\n').find(|line| match mount {
+        Mount::Id(id) => words(line).next().and_then(|word| word.parse().ok()) == Some(*id),
+        Mount::Device(device) => words(line).nth(2) == Some(device),
     })?;
-    line.split(' ').skip(6).skip_while(|word| *word != "-").nth(1)
+    words(line).skip(6).skip_while(|word| *word != "-").nth(1)
 }
 
 #[cfg(test)]
@@ -194,9 +196,10 @@ mod tests {
 
     #[test]
     fn file_systems_of_programs_are_known_by_their_types() {
-        let text = "22 1 8:1 / / rw,relatime shared:1 - ext4 /dev/sda1 rw\n\
+        let text = b"22 1 8:1 / / rw,relatime shared:1 - ext4 /dev/sda1 rw\n\
                     40 22 0:52 / /mnt/a\\040-\\040b rw,nosuid shared:7 master:2 - fuse.sshfs me@host:/ rw,user_id=0\n\
                     41 22 0:53 / /mnt/- rw - virtiofs shared rw\n\
+                    44 22 0:55 / /mnt/b\xfcro rw - fuse.s3fs s3fs rw\n\
                     42 22 0:5 / /mnt/c rw - fuse.fuse-overlayfs fuse-overlayfs rw\n\
                     43 22 8:1 /srv /data rw - fakeowner /run/host_mark/srv rw\n";
         assert_eq!(mounted_type(text, &Mount::Id(43)), Some("fakeowner"), "its device is that of /");
@@ -206,11 +209,12 @@ mod tests {
             ("0:53", Some("virtiofs")),
             ("0:5", Some("fuse.fuse-overlayfs")),
             ("0:54", None),
+            ("0:55", Some("fuse.s3fs")),
         ] {
             assert_eq!(mounted_type(text, &Mount::Device(device.to_owned())), kind, "{device}");
         }
         // This machine's own list has the same form.
-        let own = fs::read_to_string("/proc/self/mountinfo").unwrap();
+        let own = fs::read("/proc/self/mountinfo").unwrap();
         assert_eq!(mounted_type(&own, &mount_of(Path::new("/proc")).unwrap()), Some("proc"));
         assert!(SHARED.contains(&"fakeowner") && !SHARED.contains(&"fuse.fuse-overlayfs"));
     }
