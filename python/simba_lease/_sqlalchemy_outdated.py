@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 
 from ._changes import Change, new_changes
 from ._grant import Grant
-from ._hold import held_leases, record_change, writing_holds
+from ._hold import held_leases, record_change, writing_locks
 from ._json_texts import is_plain_json, record_texts, texts
 from ._outdated import Overwrite, outdated
 from ._values import copy_of, has_changed, value_of
@@ -192,7 +192,10 @@ def record_update(connection: Any, sql: str, parameters: object, context: Any) -
     if is_applied and not held_leases:
         return
 
-    change = Change(time.monotonic(), sql, parameters, bool(writing_holds()), session if is_applied else None)
+    transaction = connection.__dict__.get("_simba_transaction")
+    locks = transaction.locks() if transaction else writing_locks()
+
+    change = Change(time.monotonic(), sql, parameters, locks, session if is_applied else None)
     record_change(change)
     if not is_applied:
         connection._simba_changes = vars(connection).get("_simba_changes") or new_changes()
@@ -233,6 +236,11 @@ def copy_containers(mapper: Any, _class: object = None) -> None:
                 decoded = texts.pop(id(values[name]), None) if query is not None and name in plain else None
                 copies[name] = decoded[1] if decoded else copy_of(values[name])
 
+    def expire(state: Any, only: Any) -> None:
+        copies = vars(state).get("_simba_copies", {})
+        for name in names if only is None else only:
+            copies.pop(name, None)
+
     def after_insert(_mapper: object, _connection: object, state: Any) -> None:
         copy(state)
 
@@ -246,5 +254,6 @@ def copy_containers(mapper: Any, _class: object = None) -> None:
         # First, because other listeners may change the value, or wrap it in a type that is slow to copy.
         for event in "load", "refresh":
             sqlalchemy.event.listen(mapper, event, copy, raw=True, insert=True)
+        sqlalchemy.event.listen(mapper, "expire", expire, raw=True)
         for listener in after_insert, after_update:
             sqlalchemy.event.listen(mapper, listener.__name__, listener, raw=True, retval=True)

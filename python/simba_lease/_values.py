@@ -74,6 +74,11 @@ def may_build_on(loaded: object, new: object) -> bool:
     return True
 
 
+def may_extend(loaded: object, new: object) -> bool:
+    """Whether a text may be the loaded one with an addition anywhere. Some statuses also look like that."""
+    return isinstance(new, str) and (loaded is None or (isinstance(loaded, str) and loaded in new))
+
+
 def is_time_between(value: object, start: float, end: float) -> bool:
     """Whether it is a timestamp of this period of the monotonic clock. A naive one may be local or UTC."""
     if not isinstance(value, datetime):

@@ -80,6 +80,25 @@ def test_a_dropped_session_frees_its_lock_in_an_idle_program(bank):
         gc.set_threshold(*thresholds)
 
 
+@pytest.mark.parametrize("error", [ValueError, asyncio.CancelledError])
+def test_a_session_that_a_failed_task_has_dropped_frees_its_lock(bank, error):
+    terms = []
+
+    async def request():
+        session = Session(bank.engine)
+        async with bank.lock() as term:
+            bank.increment(session)
+        terms.append(term)
+        raise error
+
+    async def main():
+        await asyncio.gather(request(), return_exceptions=True)
+
+    asyncio.run(main())
+    gc.collect()
+    assert terms[0].wait(TIMEOUT)
+
+
 @pytest.mark.parametrize("way", ["block", "call", "async"])
 def test_of_two_transactions_that_lock_in_opposite_orders_one_commits(bank, fresh_reads, way):
     needs_rows(bank)

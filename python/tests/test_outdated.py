@@ -3,6 +3,7 @@
 import asyncio
 import json
 from contextlib import nullcontext, suppress
+from contextvars import copy_context
 from copy import deepcopy
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
@@ -432,6 +433,33 @@ def test_a_second_session_of_the_block_is_no_rival(bank, fresh_reads, model):
             with Session(fresh_reads) as second, second.begin():
                 second.get(model, 1).state = "started"
             order.state = "done"
+
+
+def test_a_worker_under_the_same_outer_lock_is_a_rival(bank, fresh_reads, model):
+    def deposit(meanwhile):
+        with Session(fresh_reads) as session, session.begin():
+            order = session.get(model, 1)
+            meanwhile()
+            with bank.lock():
+                order.total += 10
+
+    with bank.lock("import"), refusal():
+        deposit(lambda: elsewhere(copy_context().run, deposit, lambda: None))
+
+
+@pytest.mark.parametrize("way", ["update", "flush"])
+def test_a_json_value_that_the_block_has_computed_in_sql_is_no_rival(bank, model, way):
+    computed = sa.select(sa.literal({"b": 2}, sa.JSON)).scalar_subquery()
+
+    with Session(bank.engine) as session, session.begin():
+        order = session.get(model, 1)
+        with bank.lock():
+            if way == "update":
+                session.execute(sa.update(model).filter_by(id=1).values(data=computed))
+            else:
+                order.data = computed
+                session.flush()
+            order.data = {"c": 3}
 
 
 @pytest.mark.parametrize("own", ["other row", "other column", "no row", "orm", "earlier flush"])

@@ -1,5 +1,7 @@
+import asyncio
 import json
 import pickle
+import tracemalloc
 import uuid
 from contextlib import nullcontext, suppress
 from datetime import timedelta
@@ -13,7 +15,7 @@ from django.utils.timezone import now
 import simba_lease as simba
 from simba_lease.django import client, fence
 
-from .models import Account, Label, Order, Payment, Tracked
+from .models import Account, Label, Order, Payment, Secret, Tracked
 from .test_transactions import deposit, elsewhere
 
 
@@ -254,6 +256,51 @@ class Rivals(TransactionTestCase):
                 earlier()
             with self.refusal():
                 change(order, add_ten)
+
+    def test_tasks_are_rivals_on_one_connection_and_under_an_outer_lock(self):
+        async def request(order, step):
+            async with client.lock("order", wait=60):
+                step(order)
+                await order.asave()
+
+        async def both(outer, orders, step):
+            async with outer:
+                return await asyncio.gather(*(request(one, step) for one in orders), return_exceptions=True)
+
+        for name, step in [
+            ("number", add_ten),
+            ("prepended text", setter("state", lambda order: uuid.uuid4().hex[:8] + order.state)),
+            ("other status", setter("state", lambda _: uuid.uuid4().hex[:8])),
+        ]:
+            for has_outer in False, True:
+                with self.subTest(name, has_outer=has_outer):
+                    orders = self.old_order(), self.row.get()
+                    outer = client.lock("import", wait=60) if has_outer else nullcontext()
+                    errors = async_to_sync(both)(outer, orders, step)
+                    self.assertEqual([isinstance(one, simba.FenceError) for one in errors if one], [True])
+
+    def test_an_outer_blocks_change_is_no_rival_of_an_inner_one(self):
+        order = self.old_order()
+        with client.lock("import", wait=60):
+            self.row.update(price=5)
+            change(order, setter("price", 7))
+
+    def test_text_that_is_added_in_an_earlier_block_is_not_lost(self):
+        order = self.old_order()
+        change(self.row.get(), setter("state", "a,new"))
+        with self.refusal():
+            change(order, setter("state", lambda order: "b," + order.state))
+
+    def test_a_connection_keeps_only_a_few_large_updates(self):
+        Secret.objects.create(owner="ada")
+        tracemalloc.start()
+        self.addCleanup(tracemalloc.stop)
+
+        for number in range(100):
+            secret = Secret.objects.get()
+            secret.text = str(number % 10) * 500_000
+            secret.save()
+        self.assertLess(tracemalloc.get_traced_memory()[0], 15_000_000)
 
     def test_a_receiver_can_save_its_instance_again(self):
         def receiver(instance, **_):
