@@ -3,17 +3,14 @@
 //!
 //! Tokens and session ids are text, since many readers round numbers above 2^53.
 
-use alloc::{format, string::String, sync::Arc};
+use alloc::{format, string::String};
 use core::{fmt, str::FromStr, time::Duration};
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
     de::{Error, Visitor},
 };
 
-use crate::{
-    Exactly, FencingToken, HeldRecord, LeaseName, LeaseRecord, Namespace, NodeLabel, Owner, PlannedInstant,
-    SessionId, StoreId,
-};
+use crate::{Exactly, FencingToken, LeaseName, Namespace, NodeLabel, PlannedInstant, SessionId, StoreId};
 
 /// Parses a text. A number is refused, because it may have been rounded.
 struct Text<T, F>(&'static str, fn(&str) -> Result<T, F>);
@@ -113,99 +110,6 @@ fn duration(text: &str) -> Option<Duration> {
     }
 
     u64::try_from(sum).ok().map(Duration::from_nanos)
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// The owner of a lease.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct OwnerForm {
-    node: NodeLabel,
-    host: NodeLabel,
-    pid: u32,
-    session: SessionId,
-    version: String,
-}
-
-#[derive(Serialize, Deserialize)]
-pub(crate) struct HeldForm {
-    owner: OwnerForm,
-    held_ms: u64,
-    renewed_ms_ago: u64,
-    remaining_ms: u64,
-}
-
-impl From<HeldRecord> for HeldForm {
-    fn from(held: HeldRecord) -> Self {
-        let Owner { node, host, pid, version } = Arc::unwrap_or_clone(held.owner);
-        Self {
-            owner: OwnerForm { node, host, pid, session: held.session, version },
-            held_ms: millis(held.held_for),
-            renewed_ms_ago: millis(held.renewed_ago),
-            remaining_ms: millis(held.remaining),
-        }
-    }
-}
-
-impl From<HeldForm> for HeldRecord {
-    fn from(HeldForm { owner, held_ms, renewed_ms_ago, remaining_ms }: HeldForm) -> Self {
-        let OwnerForm { node, host, pid, session, version } = owner;
-        Self {
-            session,
-            owner: Arc::new(Owner { node, host, pid, version }),
-            held_for: Duration::from_millis(held_ms),
-            renewed_ago: Duration::from_millis(renewed_ms_ago),
-            remaining: Duration::from_millis(remaining_ms),
-        }
-    }
-}
-
-#[derive(Serialize, Deserialize)]
-pub(crate) struct LeaseForm {
-    name: LeaseName,
-    /// For people. `owner` says the same.
-    #[serde(skip_deserializing)]
-    state: &'static str,
-    token: FencingToken,
-    owner: Option<OwnerForm>,
-    held_ms: Option<u64>,
-    renewed_ms_ago: Option<u64>,
-    remaining_ms: Option<u64>,
-}
-
-impl From<LeaseRecord> for LeaseForm {
-    fn from(LeaseRecord { name, token, held }: LeaseRecord) -> Self {
-        let held = held.map(HeldForm::from);
-        Self {
-            name,
-            state: if held.is_some() { "held" } else { "free" },
-            token,
-            held_ms: held.as_ref().map(|held| held.held_ms),
-            renewed_ms_ago: held.as_ref().map(|held| held.renewed_ms_ago),
-            remaining_ms: held.as_ref().map(|held| held.remaining_ms),
-            owner: held.map(|held| held.owner),
-        }
-    }
-}
-
-impl TryFrom<LeaseForm> for LeaseRecord {
-    type Error = &'static str;
-
-    fn try_from(form: LeaseForm) -> Result<Self, &'static str> {
-        let LeaseForm { name, state: _, token, owner, held_ms, renewed_ms_ago, remaining_ms } = form;
-        let held = match (owner, held_ms, renewed_ms_ago, remaining_ms) {
-            (None, ..) => None,
-            (Some(owner), Some(held_ms), Some(renewed_ms_ago), Some(remaining_ms)) => {
-                Some(HeldForm { owner, held_ms, renewed_ms_ago, remaining_ms }.into())
-            }
-            (Some(_), ..) => {
-                return Err("a lease with an owner needs held_ms, renewed_ms_ago and remaining_ms");
-            }
-        };
-        Ok(Self { name, token, held })
-    }
 }
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
 //! The contract for stores that are chosen at run time, generated from the list in `calls.rs`.
 
 use alloc::{boxed::Box, sync::Arc};
-use core::{fmt, future::Future, pin::Pin, time::Duration};
+use core::{fmt, time::Duration};
 
-use crate::{Backend, Examination, Failure, HintSink, Profile, Schema, Turnstile};
+use crate::{Backend, BoxFuture, Examination, Failure, HintSink, Profile, Schema, Turnstile};
 
 macro_rules! declare {
     ($self:ident, $limit:ident; $($name:ident($($arg:ident: $type:ty),*) -> $reply:ty;)*) => {$(
@@ -18,9 +18,6 @@ macro_rules! boxed {
         }
     )*};
 }
-
-/// A boxed future, as [`DynBackend`] returns it.
-pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// The object-safe form of [`Backend`], for stores that are chosen at run time. Every backend implements it.
 ///

@@ -97,10 +97,12 @@ mod expiry;
 mod failure;
 mod fence;
 mod forget;
+mod future;
 mod hint;
 mod identity;
 mod keyed;
 mod latency;
+mod lease_record;
 mod ledger;
 mod listing;
 mod name;
@@ -120,27 +122,29 @@ pub use backend::{Backend, Blockers};
 pub use connection_use::ConnectionUse;
 pub use doctor::{Examination, Finding, Level, Survives, TokenPromise};
 pub use duration::{Exactly, Roughly};
-pub use dynamic::{BoxFuture, DynBackend};
+pub use dynamic::DynBackend;
 pub use expiry::Expiry;
 pub use failure::{Cause, Effect, Failure, FailureKind};
 pub use fence::{StaleWrite, Written};
 pub use forget::{ForgetQuery, Forgotten};
+pub use future::BoxFuture;
 pub use hint::{Hint, HintSink, Turn};
 pub use identity::{Identity, IdentityState, StoreId, StoreIdError};
 pub use latency::Latency;
+pub use lease_record::{HeldRecord, LeaseRecord};
 pub use ledger::{Claim, ClaimRequest, Claimed, Claims, PlannedInstant, Repeat};
-pub use listing::{LeaseQuery, Listing};
+pub use listing::{InspectQuery, Inspection, LeaseQuery, Listing};
 pub use name::{LeaseName, MAX_NAME, NameError, Namespace, NodeLabel};
 pub use ownership::{Owners, Ownership};
 pub use profile::Profile;
 pub use record::{Record, RecordError, RecordKind, RecordPage, RecordQuery, RecordVersion, RecordWrite};
 pub use reply::{
-    AcquireReport, Acquired, Forced, Grant, Held, HeldRecord, InspectQuery, Inspection, KeepAlive,
-    LeaseRecord, Opened, Outcome, Owned, ReleaseReport, Released, Version, VersionStep,
+    AcquireReport, Acquired, Forced, Held, KeepAlive, Opened, Outcome, Owned, ReleaseReport, Released,
+    Version, VersionStep,
 };
 pub use restart_wait::RestartWait;
 pub use schema::{MissingObjects, Schema, SchemaFindings, SchemaState};
-pub use session::{Owner, SessionId, SessionIdError};
+pub use session::{Grant, Owner, SessionId, SessionIdError};
 pub use token::{FencingToken, TokenError};
 pub use turnstile::{Admission, SharedTurnstile, Turnstile};
 pub use url::{HiddenCharacter, hidden_in, is_quote, trim_url};

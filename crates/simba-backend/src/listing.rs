@@ -2,7 +2,27 @@
 
 use alloc::vec::Vec;
 
-use crate::{InspectQuery, Inspection, LeaseName, LeaseRecord};
+use crate::{LeaseName, LeaseRecord};
+
+/// Which leases to list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct InspectQuery {
+    /// Only names that begin with this text; all if it is empty.
+    pub prefix: alloc::string::String,
+    /// Only names after this one, which is the last name of the page before.
+    pub after: Option<LeaseName>,
+    /// The most records to return, at least 1.
+    pub limit: u32,
+}
+
+/// A page of leases in the order of their names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Inspection {
+    /// The records.
+    pub leases: Vec<LeaseRecord>,
+    /// Whether more follow.
+    pub more: bool,
+}
 
 /// Which leases [`Backend::list_leases`](crate::Backend::list_leases) returns.
 #[derive(Clone, Debug, PartialEq, Eq)]

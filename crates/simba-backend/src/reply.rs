@@ -1,6 +1,6 @@
 //! The replies of a store: one small type for each call.
 
-use crate::{Claim, Failure, FencingToken, LeaseName, Owner, SessionId};
+use crate::{Claim, Failure, FencingToken, Grant, LeaseName, Owner, SessionId};
 use alloc::{sync::Arc, vec::Vec};
 use core::time::Duration;
 
@@ -25,15 +25,6 @@ pub struct VersionStep {
     pub before: Version,
     /// After the call's last change.
     pub after: Version,
-}
-
-/// A lease that a session owns, as the store records it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Grant {
-    /// The lease.
-    pub name: LeaseName,
-    /// The token of the term.
-    pub token: FencingToken,
 }
 
 /// The reply to an open.
@@ -224,57 +215,4 @@ pub enum Forced {
     },
     /// Nobody owns the lease. Nothing has changed.
     Free,
-}
-
-/// Which leases to list.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct InspectQuery {
-    /// Only names that begin with this text; all if it is empty.
-    pub prefix: alloc::string::String,
-    /// Only names after this one, which is the last name of the page before.
-    pub after: Option<LeaseName>,
-    /// The most records to return, at least 1.
-    pub limit: u32,
-}
-
-/// A page of leases in the order of their names.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Inspection {
-    /// The records.
-    pub leases: Vec<LeaseRecord>,
-    /// Whether more follow.
-    pub more: bool,
-}
-
-/// A lease, for operators.
-///
-/// With the feature `serde` it has the form of `simba status --json`: its token is text, and its times are
-/// whole milliseconds.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[cfg_attr(feature = "serde", serde(into = "crate::data::LeaseForm", try_from = "crate::data::LeaseForm"))]
-pub struct LeaseRecord {
-    /// The lease.
-    pub name: LeaseName,
-    /// The token of the current term, or of the last one if the lease is free.
-    pub token: FencingToken,
-    /// The current owner; `None` if the lease is free or the owner's session has expired.
-    pub held: Option<HeldRecord>,
-}
-
-/// The current owner of a lease, for operators.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[cfg_attr(feature = "serde", serde(into = "crate::data::HeldForm", from = "crate::data::HeldForm"))]
-pub struct HeldRecord {
-    /// The owning session.
-    pub session: SessionId,
-    /// The process that opened it.
-    pub owner: Arc<Owner>,
-    /// How long the term has lasted on the store.
-    pub held_for: Duration,
-    /// The time since the last renewal.
-    pub renewed_ago: Duration,
-    /// How long the session lives without a renewal.
-    pub remaining: Duration,
 }

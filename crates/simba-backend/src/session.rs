@@ -1,6 +1,6 @@
 //! Sessions and their owners.
 
-use crate::NodeLabel;
+use crate::{FencingToken, LeaseName, NodeLabel};
 use alloc::string::String;
 use core::{fmt, str::FromStr};
 
@@ -112,4 +112,13 @@ impl fmt::Display for Owner {
         }
         f.write_str(")")
     }
+}
+
+/// A lease that a session owns, as the store records it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Grant {
+    /// The lease.
+    pub name: LeaseName,
+    /// The token of the term.
+    pub token: FencingToken,
 }
