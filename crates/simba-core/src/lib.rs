@@ -90,7 +90,4 @@ pub use session::{
 pub use snapshot::{ElectionView, Role, SessionStatus, SessionView, Snapshot};
 pub use time::Instant;
 pub use timing::{Drift, DriftError, Timing, TimingBuilder, TimingError, TimingWarning};
-pub use waiting::{
-    inquiry::Inquiry,
-    state::{Visit, Wait, WaitAction, WatchEvent},
-};
+pub use waiting::state::{Inquiry, Visit, Wait, WaitAction, WatchEvent};

@@ -7,6 +7,8 @@
 //! A term that ends gracefully knows that its retry has not started, and records a [`PendingRetry`]. That
 //! record counts only while the open claim still has its token. The successor claims the time again before it
 //! starts the retry, so no third term can start it too.
+//!
+//! [`PendingRetry`]: super::PendingRetry
 
 use core::time::Duration;
 
@@ -15,22 +17,7 @@ use simba_backend::PlannedInstant;
 use super::{
     Missed,
     calendar::{Calendar, times_from},
-    run::RunOutcome,
 };
-
-/// A retry that a leader has left to its successor. It is part of the entry of the attempt that has failed.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct PendingRetry {
-    /// The end of its delay.
-    #[cfg_attr(feature = "serde", serde(rename = "due_ms"))]
-    pub due: PlannedInstant,
-    /// How many retries came before it.
-    pub done: u32,
-    /// How the attempt has ended. Its entry is still `Running`.
-    pub after: RunOutcome,
-}
 
 /// How a schedule repeats a failed run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -24,49 +24,17 @@
 
 use alloc::{collections::BTreeMap, vec, vec::Vec};
 use core::time::Duration;
-use simba_backend::{Held, LeaseName, Owners, Ownership, SessionId};
+use simba_backend::{Held, Owners, Ownership, SessionId};
 
 use super::{
     Round,
-    state::{ForeignTerm, OwnerVersion, Wait, WaitAction},
+    state::{ForeignTerm, Inquiry, OwnerVersion, Question, Wait, WaitAction},
 };
 use crate::{
     election::{ElectionId, Phase},
     engine::Engine,
     time::Instant,
 };
-
-/// One read of owners. Return it to [`Engine::handle_owners`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Inquiry {
-    session: SessionId,
-    sent_at: Instant,
-    /// When its candidates try if no reply comes.
-    until: Instant,
-    questions: Vec<Question>,
-}
-
-/// A name to read, and the candidates for which it stands.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Question {
-    name: LeaseName,
-    /// What the candidates know. Without it, the name is that of the only candidate.
-    known: Option<OwnerVersion>,
-    elections: Vec<ElectionId>,
-}
-
-impl Inquiry {
-    /// The names to read.
-    #[must_use]
-    pub fn names(&self) -> Vec<LeaseName> {
-        self.questions.iter().map(|question| question.name.clone()).collect()
-    }
-
-    /// The candidates that wait for the reply.
-    pub fn elections(&self) -> impl Iterator<Item = ElectionId> {
-        self.questions.iter().flat_map(|question| &question.elections).copied()
-    }
-}
 
 /// Asking.
 impl Engine {

@@ -8,7 +8,7 @@ use alloc::{
 use core::time::Duration;
 use simba_backend::{Admission, FencingToken, LeaseName, SessionId, Version};
 
-use crate::{election::ElectionId, time::Instant, waiting::inquiry::Inquiry};
+use crate::{election::ElectionId, time::Instant};
 
 /// How long a lock counts as contended after this client has encountered another one there. It bridges the
 /// gap between the requests of a busy service, and soon spares a quiet lock the turnstile.
@@ -66,6 +66,38 @@ pub enum WaitAction {
     ReadOwners(Inquiry),
     /// Call [`Backend::redial`](simba_backend::Backend::redial).
     Redial,
+}
+
+/// One read of owners. Return it to [`Engine::handle_owners`](crate::Engine::handle_owners).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Inquiry {
+    pub(super) session: SessionId,
+    pub(super) sent_at: Instant,
+    /// When its candidates try if no reply comes.
+    pub(super) until: Instant,
+    pub(super) questions: Vec<Question>,
+}
+
+/// A name to read, and the candidates for which it stands.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Question {
+    pub(super) name: LeaseName,
+    /// What the candidates know. Without it, the name is that of the only candidate.
+    pub(super) known: Option<OwnerVersion>,
+    pub(super) elections: Vec<ElectionId>,
+}
+
+impl Inquiry {
+    /// The names to read.
+    #[must_use]
+    pub fn names(&self) -> Vec<LeaseName> {
+        self.questions.iter().map(|question| question.name.clone()).collect()
+    }
+
+    /// The candidates that wait for the reply.
+    pub fn elections(&self) -> impl Iterator<Item = ElectionId> {
+        self.questions.iter().flat_map(|question| &question.elections).copied()
+    }
 }
 
 /// What happens to a watch before it ends; see [`Engine::handle_watch`](crate::Engine::handle_watch).
