@@ -3,6 +3,7 @@
 
 mod advice;
 mod cryptography;
+mod old_form;
 mod verifier;
 
 use std::{

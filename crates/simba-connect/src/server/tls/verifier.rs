@@ -20,7 +20,7 @@ use x509_cert::{
     ext::pkix::ExtendedKeyUsage,
 };
 
-use super::{advice::with_advice, cryptography};
+use super::{cryptography, old_form::with_advice};
 use crate::CertificateCheck;
 
 #[derive(Debug)]
