@@ -2,6 +2,8 @@
 
 use std::{fs, path::Path};
 
+use simba_backend::Backend;
+
 use super::*;
 use crate::{mysql, postgres, sqlite};
 
@@ -42,10 +44,10 @@ fn every_object_is_in_the_inventory_and_has_the_prefix() {
 
 #[test]
 fn the_grants_name_every_object_that_has_privileges() {
-    let schemas = [
-        postgres::schema::schema(&postgres::PostgresConfig::from_url("postgres://app@db/app").unwrap()),
-        mysql::schema::schema(),
-    ];
+    let postgres = postgres::PostgresConfig::from_url("postgres://app@db/app").unwrap();
+    let mysql = mysql::MysqlConfig::from_url("mysql://app@db/app").unwrap();
+    let schemas =
+        [postgres::schema::schema(&postgres), mysql::MysqlBackend::new(mysql).unwrap().schema().unwrap()];
     for (sql, schema) in SCHEMAS.into_iter().zip(schemas) {
         assert_eq!(
             mentioned(&schema.grants.unwrap()),

@@ -14,12 +14,13 @@ use simba_connect::{
 };
 
 use super::{
+    access::Access,
     admin,
     config::MysqlConfig,
-    connection::{Access, ConnectionPool, LockWait, MysqlConnector, literal, run},
+    connection::{ConnectionPool, LockWait, MysqlConnector, literal, run},
     doctor, identity, locks,
     login::ResultSets,
-    no_wait, owners, privileges,
+    no_wait, owners, privilege_check, privileges,
     read_behind::ReadBehind,
     records, repair, replies, schema,
     turnstile::NamedLocks,
@@ -360,7 +361,11 @@ impl Backend for MysqlBackend {
     }
 
     fn schema(&self) -> Option<Schema> {
-        Some(schema::schema())
+        Some(Schema {
+            version: schema::VERSION,
+            sql: schema::sql().to_owned(),
+            grants: Some(privileges::grants()),
+        })
     }
 
     async fn check_schema(&self, limit: Duration) -> Result<SchemaState, Failure> {
@@ -378,7 +383,7 @@ impl Backend for MysqlBackend {
             return Ok(findings);
         }
 
-        findings.extend(privileges::check(&self.0.pool, deadline).await?);
+        findings.extend(privilege_check::check(&self.0.pool, deadline).await?);
         Ok(findings)
     }
 

@@ -17,10 +17,11 @@ use simba_connect::{Connector, Counted, Deadline, Demand, Link, Pool};
 use tokio::{runtime::Handle, time::timeout_at};
 
 use super::{
+    access::Access,
     config::MysqlConfig,
     failure::{DEMOTED, during, is_blocked, is_ordinary},
     login::{self, HAS_BECOME_READ_ONLY, ResultSets, Server, log_in, read_only},
-    privileges::quoted,
+    privileges::{WRONG_ARGUMENTS, quoted},
     quitting::QuittingConn,
     tables, throttle,
 };
@@ -192,21 +193,6 @@ async fn kill(pool: ConnectionPool, id: u32, server: Arc<Server>) -> Result<(), 
     open.finish(killed.map(|result| result.map_err(failed)))
 }
 
-/// The kind of access that a call needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Access {
-    /// As `Server`, and a call with the wrong number of arguments (error 1318) succeeds without results.
-    Probe,
-    /// A connection only; the tables need not exist.
-    Server,
-    Read,
-    Write,
-    /// As `Write`, for a new session: it needs the whole schema, and may install it.
-    Session,
-    /// As `Session`, for `simba schema apply`.
-    Repair,
-}
-
 /// Runs statements on the connection of a pool, within `limit`.
 pub(crate) async fn run(
     pool: &ConnectionPool,
@@ -314,7 +300,7 @@ pub(crate) async fn attempt(
 
         let mut results = match results {
             Ok(results) => results,
-            Err(Error::Server(error)) if access == Access::Probe && error.code == tables::WRONG_ARGUMENTS => {
+            Err(Error::Server(error)) if access == Access::Probe && error.code == WRONG_ARGUMENTS => {
                 Vec::new()
             }
             // No transaction has begun, so there is nothing to clean up.

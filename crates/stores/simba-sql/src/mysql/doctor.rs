@@ -11,13 +11,14 @@ use simba_connect::{
 };
 
 use super::{
+    access::Access,
     config::MysqlConfig,
-    connection::{Access, ConnectionPool, run},
+    connection::{ConnectionPool, run},
     identity::{compare_hosts, find_schema},
+    install::MOVE_AWAY,
     login::log_in,
-    privileges::{self, may_create},
+    privilege_check::{self, may_create},
     repair, schema,
-    tables::MOVE_AWAY,
 };
 use crate::{
     blockers,
@@ -92,7 +93,7 @@ async fn examine_server(pool: &ConnectionPool, deadline: Deadline) -> Result<Exa
         }
     });
 
-    findings.extend(privileges::check(pool, deadline).await.unwrap_or_else(|failure| {
+    findings.extend(privilege_check::check(pool, deadline).await.unwrap_or_else(|failure| {
         Some(Finding::new(Level::Warn, format!("cannot check the privileges: {failure}"), ""))
     }));
     findings.extend(blockers::examine(pool, deadline).await);

@@ -9,8 +9,9 @@ use simba_connect::{
 };
 
 use super::{
+    access::Access,
     config::MysqlConfig,
-    connection::{Access, ConnectionPool, MysqlConnector, run},
+    connection::{ConnectionPool, MysqlConnector, run},
     login::{ResultSets, log_in},
     replies::{column, only},
     schema,

@@ -15,9 +15,10 @@ use super::{
     privileges::{MAY_CREATE, quoted},
     quitting::QuittingConn,
     schema,
-    tables::MOVE_AWAY,
 };
 use crate::inventory::{CHANGED_FOR_FLOORS, Inventory, Object, objects};
+
+pub(crate) const MOVE_AWAY: &str = "give Simba a database of its own";
 
 /// The limit for an installation, however long the caller waits. Each of its statements syncs the disk.
 const INSTALLING: Duration = Duration::from_secs(300);

@@ -10,7 +10,8 @@ use simba_backend::{Failure, Finding, Level};
 use simba_connect::Deadline;
 
 use super::{
-    connection::{Access, ConnectionPool, MysqlConnector, run},
+    access::Access,
+    connection::{ConnectionPool, MysqlConnector, run},
     login::ResultSets,
 };
 use crate::{

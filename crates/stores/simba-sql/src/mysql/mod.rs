@@ -38,6 +38,7 @@
 //!
 //! `simba doctor` reports what applies to a server.
 
+mod access;
 mod admin;
 mod backend;
 mod catalog;
@@ -54,6 +55,7 @@ mod login;
 mod no_wait;
 mod open;
 mod owners;
+mod privilege_check;
 mod privileges;
 mod quitting;
 mod read_behind;

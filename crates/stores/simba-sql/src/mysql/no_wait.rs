@@ -12,7 +12,8 @@ use std::time::Duration;
 use simba_backend::Failure;
 
 use super::{
-    connection::{Access, ConnectionPool, LockWait, repeat},
+    access::Access,
+    connection::{ConnectionPool, LockWait, repeat},
     login::ResultSets,
 };
 

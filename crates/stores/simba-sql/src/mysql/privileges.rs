@@ -3,14 +3,11 @@
 
 use mysql_async::Conn;
 use simba_backend::{Failure, FailureKind, Finding};
-use simba_connect::Deadline;
 
 use super::{
     config::MysqlConfig,
-    connection::{Access, ConnectionPool, run},
     failure::{before, is_ordinary},
     login, schema,
-    tables::WRONG_ARGUMENTS,
 };
 use crate::{
     inventory::{Object, objects},
@@ -21,6 +18,9 @@ use crate::{
 /// statement when it prepares it.
 pub(crate) const MAY_CREATE: &str =
     "prepare simba_probe from 'create table simba_probe (a int)'; deallocate prepare simba_probe";
+
+/// The error of a [`probe`] that the user may call.
+pub(crate) const WRONG_ARGUMENTS: u16 = 1318;
 
 /// Each table, one of its columns, and what a session needs on it.
 const TABLES: [(&str, &str, &str); 5] = [
@@ -63,7 +63,7 @@ pub(crate) fn probe(procedure: &str) -> String {
 }
 
 /// Changes nothing, waits for no backup, and fails at the first privilege of [`grants`] that the user lacks.
-fn probe_all() -> String {
+pub(crate) fn probe_all() -> String {
     let on_table = |(table, column, what): (&'static str, &'static str, &'static str)| {
         what.split(", ").map(move |privilege| match privilege {
             "select" => format!("select * from {table}"),
@@ -99,22 +99,4 @@ pub(crate) async fn require(host: &MysqlConfig, conn: &mut Conn) -> Result<(), F
         return Err(Failure { message: format!("{text}; {advice}"), ..failure });
     }
     if is_ordinary(&error) { Ok(()) } else { Err(failure) }
-}
-
-/// Finds a privilege that this user lacks.
-pub(crate) async fn check(pool: &ConnectionPool, deadline: Deadline) -> Result<Option<Finding>, Failure> {
-    match run(pool, probe_all(), Access::Server, deadline.left()).await {
-        Err(failure) if failure.kind == FailureKind::Denied => Ok(Some(lacks_privileges(cause(&failure)))),
-        result => result.map(|_| None),
-    }
-}
-
-/// Whether a session could create the tables and procedures.
-pub(crate) async fn may_create(pool: &ConnectionPool, deadline: Deadline) -> bool {
-    let ask =
-        format!("{MAY_CREATE}; select if(@@global.read_only in ('0', 'OFF'), 'writable', ''); show grants");
-    let results = run(pool, ask, Access::Server, deadline.left()).await.unwrap_or_default();
-    let said: Vec<String> = results.iter().flatten().filter_map(|row| row.get(0)).collect();
-    let says = |words: &str| said.iter().any(|line| line.contains(words));
-    says("writable") && (says("ALL PRIVILEGES") || says("CREATE ROUTINE"))
 }

@@ -12,7 +12,8 @@ use simba_backend::{Claim, Effect, Failure, LeaseName};
 use simba_connect::Deadline;
 
 use super::{
-    connection::{Access, Attempt, ConnectionPool, LockWait, attempt, repeat},
+    access::Access,
+    connection::{Attempt, ConnectionPool, LockWait, attempt, repeat},
     login::ResultSets,
     replies,
 };

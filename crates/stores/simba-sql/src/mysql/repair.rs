@@ -4,8 +4,9 @@ use simba_backend::{Effect, Failure, FailureKind, Finding, MissingObjects};
 use simba_connect::Deadline;
 
 use super::{
+    access::Access,
     catalog::{self, LIST_META, list_objects},
-    connection::{Access, ConnectionPool, run},
+    connection::{ConnectionPool, run},
     privileges::probe,
     schema,
 };

@@ -1,9 +1,5 @@
 //! The script of the tables and procedures.
 
-use simba_backend::Schema;
-
-use super::privileges;
-
 /// The version of the tables and procedures that this crate uses.
 pub const VERSION: u32 = 3;
 
@@ -25,8 +21,4 @@ const SQL: &str = concat!(
 #[must_use]
 pub const fn sql() -> &'static str {
     SQL
-}
-
-pub(crate) fn schema() -> Schema {
-    Schema { version: VERSION, sql: SQL.to_owned(), grants: Some(privileges::grants()) }
 }

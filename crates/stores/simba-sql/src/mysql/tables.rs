@@ -7,13 +7,13 @@ use simba_backend::{Effect, Failure, FailureKind};
 use simba_connect::{Deadline, Demand, Link, Purpose};
 
 use super::{
+    access::Access,
     catalog::{self, LIST_META, list_objects},
     config::MysqlConfig,
-    connection::Access,
     failure::before,
     install::install,
     login::{ResultSets, log_in, run, unsuitable},
-    privileges::{self, MAY_CREATE, probe},
+    privileges::{self, MAY_CREATE, WRONG_ARGUMENTS, probe},
     schema,
 };
 use crate::{
@@ -21,12 +21,7 @@ use crate::{
     server::{APPLY_AND_GRANT, needs_owner, not_made},
 };
 
-pub(crate) const MOVE_AWAY: &str = "give Simba a database of its own";
-
 const NO_SUCH_TABLE: u16 = 1146;
-
-/// The error of a [`probe`] that the user may call.
-pub(crate) const WRONG_ARGUMENTS: u16 = 1318;
 
 /// Checks that the tables on one host are those of this version, and safe. A session also needs every table
 /// and procedure, and installs them if it may.

@@ -14,7 +14,8 @@ use simba_backend::{Admission, BoxFuture, Failure, LeaseName, Turnstile};
 use simba_connect::{Purpose, Stays, unreadable};
 
 use super::{
-    connection::{Access, ConnectionPool, LockWait, repeat},
+    access::Access,
+    connection::{ConnectionPool, LockWait, repeat},
     replies,
 };
 use crate::names::StoredNames;
