@@ -46,8 +46,10 @@ fn every_object_is_in_the_inventory_and_has_the_prefix() {
 fn the_grants_name_every_object_that_has_privileges() {
     let postgres = postgres::PostgresConfig::from_url("postgres://app@db/app").unwrap();
     let mysql = mysql::MysqlConfig::from_url("mysql://app@db/app").unwrap();
-    let schemas =
-        [postgres::schema::schema(&postgres), mysql::MysqlBackend::new(mysql).unwrap().schema().unwrap()];
+    let schemas = [
+        postgres::PostgresBackend::new(postgres).unwrap().schema().unwrap(),
+        mysql::MysqlBackend::new(mysql).unwrap().schema().unwrap(),
+    ];
     for (sql, schema) in SCHEMAS.into_iter().zip(schemas) {
         assert_eq!(
             mentioned(&schema.grants.unwrap()),

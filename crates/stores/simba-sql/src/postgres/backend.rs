@@ -29,12 +29,12 @@ use super::{
     calls::{MarkedClient, StatementPair},
     config::PostgresConfig,
     connection::{self, ConnectionPool, PostgresConnector},
-    doctor, identity,
+    doctor, identity, install,
     key_counts::KeyCounts,
-    locks, owners, privileges, records,
+    locks, owners, privilege_check, privileges, records,
     repair::{self, Survey},
     replies::{self, Param},
-    schema, sequence,
+    sequence,
     watch::{self, NotifyChannel},
 };
 use crate::{
@@ -578,7 +578,7 @@ impl Backend for PostgresBackend {
     }
 
     fn schema(&self) -> Option<Schema> {
-        Some(schema::schema(self.config()))
+        Some(install::script(self.config()))
     }
 
     async fn check_schema(&self, limit: Duration) -> Result<SchemaState, Failure> {
@@ -593,7 +593,7 @@ impl Backend for PostgresBackend {
             return Ok(findings);
         }
 
-        findings.extend(privileges::check(&self.0.pool, deadline).await?);
+        findings.extend(privilege_check::check(&self.0.pool, deadline).await?);
         findings.extend(sequence::went_back(&self.0.pool, deadline).await);
         Ok(findings)
     }

@@ -15,13 +15,14 @@ use super::{
     connection::{ConnectionPool, call, call_server},
     error::Error,
     identity::compare_hosts,
+    install::MOVE_AWAY,
     login::{Listening, Logins},
     neighbours,
     pooler::try_listen,
-    privileges, publications,
+    privilege_check, publications,
     repair::{Survey, check_tables},
     role, schema, sequence,
-    tables::{MOVE_AWAY, why_missing},
+    tables::why_missing,
 };
 use crate::{
     blockers,
@@ -102,7 +103,7 @@ async fn examine_server(
         Err(failure) => findings.push(unread_settings(failure)),
     }
 
-    findings.extend(match privileges::check(pool, deadline).await {
+    findings.extend(match privilege_check::check(pool, deadline).await {
         Ok(denied) if denied.is_empty() => vec![Finding::ok("the user has the privileges that leases need")],
         Ok(denied) => denied,
         Err(failure) => {

@@ -1,14 +1,18 @@
 //! Creates, upgrades and repairs the schema, in one transaction.
 
+use simba_backend::Schema;
+
 use super::{
     calls::MarkedClient,
+    config::PostgresConfig,
     error::Error,
     privileges,
     schema::{self, NAMED_STORES, own_objects, place, unbound_functions},
-    sequence,
-    tables::MOVE_AWAY,
+    sequence_sql,
 };
 use crate::{inventory::Inventory, postgres_schema::SchemaName};
+
+pub(crate) const MOVE_AWAY: &str = "give Simba a schema of its own (schema=simba in the URL; the manual's page on PostgreSQL explains the move)";
 
 /// A condition for [`install`]. After the wait for the lock, `to_regclass` might still remember that there is
 /// no such table.
@@ -26,7 +30,7 @@ pub(crate) async fn install(client: &MarkedClient, found: &Inventory, condition:
 
     // A sequence that was dropped must not issue its tokens again.
     if lacking.iter().any(|object| object.kind == "sequence") {
-        statements.push(sequence::advance());
+        statements.push(sequence_sql::advance());
     }
     client.batch_execute(&change(client.schema.as_ref(), condition, &statements.join(";\n"))).await?;
 
@@ -64,8 +68,27 @@ fn change(named: Option<&SchemaName>, condition: &str, statements: &str) -> Stri
     )
 }
 
+/// What `simba schema print` and `simba schema grants` show.
+pub(crate) fn script(config: &PostgresConfig) -> Schema {
+    let named = config.schema();
+    let mut sql = format!(
+        "{}\ndo $privileges$\n{}\n$privileges$;\n",
+        schema::sql(),
+        privileges::on_new_objects(named, "'{}'")
+    );
+
+    if let Some(name) = named {
+        sql = format!(
+            "begin;\ncreate schema if not exists {name};\nset local search_path = {name};\n\n{sql}\n{};\ncommit;\n",
+            bind_functions(named)
+        );
+    }
+
+    Schema { version: schema::VERSION, sql, grants: Some(privileges::grants(config)) }
+}
+
 /// Binds the functions to their schema, if any client names it.
-pub(crate) fn bind_functions(named: Option<&SchemaName>) -> String {
+fn bind_functions(named: Option<&SchemaName>) -> String {
     format!(
         "do $bind$
 declare

@@ -61,6 +61,7 @@ mod owners;
 mod parameters;
 mod passfile;
 mod pooler;
+mod privilege_check;
 mod privileges;
 mod publications;
 mod records;
@@ -69,6 +70,7 @@ mod replies;
 mod role;
 pub mod schema;
 mod sequence;
+mod sequence_sql;
 mod tables;
 mod watch;
 

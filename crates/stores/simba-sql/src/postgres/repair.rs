@@ -11,7 +11,7 @@ use super::{
     connection::{ConnectionPool, call, call_server},
     error::Error,
     install::{LACKS_TABLES, install},
-    neighbours, publications, schema, sequence,
+    neighbours, publications, schema, sequence, sequence_sql,
     tables::{is_bound, version},
 };
 use crate::{
@@ -141,7 +141,7 @@ pub(crate) async fn apply(pool: &ConnectionPool, deadline: Deadline) -> Result<(
     let went_back = sequence::went_back(pool, deadline).await.is_some();
     if went_back {
         let advance =
-            |client: Arc<MarkedClient>| async move { client.batch_execute(&sequence::advance()).await };
+            |client: Arc<MarkedClient>| async move { client.batch_execute(&sequence_sql::advance()).await };
         call(pool, false, deadline.left(), advance).await.map_err(needs_owner)?;
     }
     let had_sequence = found.revision() > 0 || found.meta.contains_key("keyed_locks");

@@ -1,9 +1,6 @@
 //! The script of the tables and functions, and where they stand. `functions.md` beside this file is a map of
 //! the functions.
 
-use simba_backend::Schema;
-
-use super::{config::PostgresConfig, install, privileges};
 use crate::{inventory::objects, postgres_schema::SchemaName};
 
 /// The version of the tables and functions that this crate uses.
@@ -30,21 +27,6 @@ const SQL: &str = concat!(
 #[must_use]
 pub const fn sql() -> &'static str {
     SQL
-}
-
-pub(crate) fn schema(config: &PostgresConfig) -> Schema {
-    let named = config.schema();
-    let mut sql =
-        format!("{SQL}\ndo $privileges$\n{}\n$privileges$;\n", privileges::on_new_objects(named, "'{}'"));
-
-    if let Some(name) = named {
-        sql = format!(
-            "begin;\ncreate schema if not exists {name};\nset local search_path = {name};\n\n{sql}\n{};\ncommit;\n",
-            install::bind_functions(named)
-        );
-    }
-
-    Schema { version: VERSION, sql, grants: Some(privileges::grants(config)) }
 }
 
 pub(crate) fn functions() -> impl Iterator<Item = &'static str> {

@@ -23,8 +23,6 @@ use crate::{
     server::{APPLY_AND_GRANT, not_made},
 };
 
-pub(crate) const MOVE_AWAY: &str = "give Simba a schema of its own (schema=simba in the URL; the manual's page on PostgreSQL explains the move)";
-
 /// What a connection finds of the schema.
 struct Found {
     version: Option<u32>,
