@@ -13,6 +13,7 @@
 
 mod config;
 mod connection;
+mod destination;
 mod doctor;
 mod layout;
 mod leases;
