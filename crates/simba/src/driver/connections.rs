@@ -1,9 +1,8 @@
 //! The connections of a store: renews after one is lost, and closes them for an exit or for a full server.
 
-use simba_backend::{ConnectionUse, DynBackend, LeaseName};
-use simba_core::Notice;
+use simba_backend::{ConnectionUse, DynBackend};
 use std::{sync::Arc, time::Duration};
-use tokio::{sync::watch, time::sleep};
+use tokio::time::sleep;
 
 use super::{input::Input, shared::Shared, timeout::bounded};
 use crate::runtime::{user_code::caught_call, wait::lock};
@@ -22,26 +21,6 @@ const RECHECK: Duration = Duration::from_secs(1);
 
 /// The limit of a disconnect, which waits for no reply.
 const DISCONNECT: Duration = Duration::from_secs(1);
-
-/// The state of a command that waits for a lease. Services and libraries never change it.
-#[derive(Debug, Default)]
-pub(crate) struct WaitingCommand {
-    /// The lease that was refused last. Each refusal and each renewal marks it as changed.
-    awaited: watch::Sender<Option<LeaseName>>,
-    /// Whether it disconnects between its calls. The watch pauses meanwhile.
-    pub(super) is_disconnected: watch::Sender<bool>,
-}
-
-impl WaitingCommand {
-    pub(super) fn follow(&self, notice: &Notice) {
-        match notice {
-            _ if self.awaited.is_closed() => {}
-            Notice::Refused { name, .. } => drop(self.awaited.send_replace(Some(name.clone()))),
-            Notice::Renewed { .. } => self.awaited.send_modify(|_| ()),
-            _ => {}
-        }
-    }
-}
 
 /// Disconnects after each call while the client holds no lease and the server is short of connections.
 pub(super) async fn spare(shared: Arc<Shared>, backend: Arc<dyn DynBackend>) {

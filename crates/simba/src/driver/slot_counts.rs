@@ -1,29 +1,16 @@
 //! Lets the acquire of a semaphore's slot read the count too, and passes that to the slot's request. The same
 //! read can show that no semaphore has the name of a plain lease.
 
-use simba_backend::{AcquireReport, Acquired, FencingToken, LeaseName, Outcome, SessionId};
+use simba_backend::{AcquireReport, Acquired, LeaseName, Outcome, SessionId};
 use simba_core::semaphore::{record_name, slot_of};
 use std::collections::BTreeSet;
 
-use super::{lock_mailbox::CountRead, shared::Shared, stored_number::StoredNumber};
+use super::{
+    lock_mailbox::CountRead,
+    shared::{Shared, SlotCheck},
+    stored_number::StoredNumber,
+};
 use crate::runtime::wait::lock;
-
-/// Whether a semaphore has the name of one plain lease.
-#[derive(Default, PartialEq)]
-pub(crate) enum SlotCheck {
-    #[default]
-    Unknown,
-    /// The next acquire of this lease reads the count.
-    Wanted(LeaseName),
-    /// There was no count after the store had granted this token.
-    Passed(LeaseName, FencingToken),
-}
-
-impl SlotCheck {
-    fn is_wanted(&self, lease: &LeaseName) -> bool {
-        matches!(self, Self::Wanted(name) if name == lease)
-    }
-}
 
 /// The name under which the count is recorded: for a slot that of its semaphore, and otherwise that of a
 /// semaphore with the same name.

@@ -21,7 +21,7 @@ use tokio::{
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    connections::{self, WaitingCommand},
+    connections,
     events::{Event, Publisher, RoutinePublisher},
     identity::KnownStore,
     input::{DirectCall, ElectionObserver, Input, LateId},
@@ -37,6 +37,7 @@ use super::{
     shared::{Semaphores, Session, Shared, Shutdown},
     store_calls,
     terms::TermTable,
+    waiting_command::WaitingCommand,
     waits::Waits,
     wake::{self, Precision},
 };

@@ -3,7 +3,7 @@
 use simba_backend::Namespace;
 use simba_connect::Destination;
 
-use super::{options::StoreOptions, url::KINDS, usual_url::usual_url};
+use super::{kinds::KINDS, options::StoreOptions, usual_url::usual_url};
 use crate::error::Error;
 
 /// Returns where a URL leads, without connecting. It is `None` for an invalid URL, for `memory:`, and for the

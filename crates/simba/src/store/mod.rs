@@ -5,6 +5,7 @@ mod options;
 
 mod destination;
 mod driver_url;
+mod kinds;
 mod open;
 mod servers;
 mod url;

@@ -4,9 +4,9 @@ use simba_backend::{DynBackend, Schema};
 use std::sync::Arc;
 
 use super::{
+    kinds::{KINDS, StoreKind},
     options::StoreOptions,
     servers,
-    url::{KINDS, StoreKind},
     usual_url::usual_url,
 };
 use crate::error::Error;

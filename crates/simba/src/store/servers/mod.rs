@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 
 pub use self::reload::ServerStore;
 use self::reload::{IntoDyn, OpenStore, ReloadingStore};
-use super::{options::StoreOptions, url::KINDS};
+use super::{kinds::KINDS, options::StoreOptions};
 use crate::{error::Error, runtime::wait::lock};
 
 type Open = fn(&str, &StoreOptions) -> Result<Arc<dyn DynBackend>, Error>;
