@@ -20,7 +20,7 @@ use simba::clock::{BootClock, Clock};
 use subtle::ConstantTimeEq;
 use tower::{Layer, Service};
 
-use crate::{App, Operator, throttle::Throttle};
+use crate::{Operator, app::App, throttle::Throttle};
 
 /// The shortest password: one of eight random characters is not found by trying, one a second.
 const MIN_PASSWORD_CHARS: usize = 8;

@@ -8,15 +8,14 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use simba::{
     LeaseName,
-    clock::Instant,
-    inspecting::{HeldRecord, LeaseRecord, Owner, SessionId},
+    inspecting::{HeldRecord, LeaseRecord},
     semaphore::slot_of,
 };
 
 use crate::{
     changes::{End, Gap},
     journal::Level,
-    scan::Scan,
+    scan::{Cause, Scan, Vacancy},
 };
 
 /// How long the vacancy of a lock lasts. Nobody takes over the lease of a command that runs once.
@@ -24,33 +23,6 @@ const LOCK_VACANCY: Duration = Duration::from_secs(3_600);
 
 /// How long after a release its drain may appear in the store.
 const DRAIN_DELAY: Duration = Duration::from_secs(60);
-
-/// Why an owner is missing.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Cause {
-    /// It may have crashed or stopped cleanly.
-    Unseen,
-    /// It has released the lease. That is a problem only if it turns out to be drained.
-    Released(SessionId),
-    Drained(SessionId, Arc<Owner>),
-    Lost(Arc<Owner>),
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct Vacancy {
-    pub(crate) cause: Cause,
-    /// The scan that found it.
-    pub(crate) since: Instant,
-    pub(crate) is_election: bool,
-    /// The number of owners that ends it. A returning process may take any slot of a semaphore.
-    pub(crate) wanted: usize,
-}
-
-impl Vacancy {
-    pub(crate) const fn is_problem(&self) -> bool {
-        matches!(self.cause, Cause::Drained(..) | Cause::Lost(_))
-    }
-}
 
 /// The name of a slot's semaphore, or else that of the lease.
 pub(crate) fn service_of<'a>(scan: &Scan, lease: &'a LeaseName) -> &'a str {

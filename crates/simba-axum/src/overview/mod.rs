@@ -21,23 +21,25 @@
 mod fleet;
 mod job_problems;
 mod jobs;
-mod letters;
 mod troubles;
 
 use std::{sync::Arc, time::Duration};
 
-use simba::{Inspector, backend::Roughly};
+use simba::Inspector;
 
 pub(crate) use self::{fleet::MAX_LEASES, troubles::Subject};
 pub use self::{
     fleet::{Fleet, LockSet, NodeState, TimeLeft},
     job_problems::{Fails, JobProblem, cut_list, unknown_list},
     jobs::{JobState, LastRunState, NextRun},
-    letters::Letters,
     troubles::Trouble,
 };
-pub use crate::journal::{Entry, Level, Note};
 use crate::store::{Seen, Store};
+pub use crate::{
+    duration::show,
+    journal::{Entry, Level, Note},
+    letters::Letters,
+};
 
 /// Scans a store on request, and records what changes between scans. It opens no session.
 #[derive(Clone, Debug)]
@@ -119,10 +121,4 @@ impl Overview {
 #[must_use]
 pub fn is_hidden(c: char) -> bool {
     c.is_control() || matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-}
-
-/// Formats a duration in whole seconds, with units.
-#[must_use]
-pub fn show(time: Duration) -> String {
-    Roughly(Duration::from_secs(time.as_secs())).to_string()
 }

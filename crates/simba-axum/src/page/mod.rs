@@ -26,7 +26,7 @@ use self::{
     layout::{Page, View},
     selection::Selection,
 };
-use crate::{App, Operator, overview::Overview, url_name};
+use crate::{Operator, app::App, overview::Overview, url_name};
 
 const FRAME: &str = include_str!("page.html");
 const STYLE: &str = include_str!("page.css");

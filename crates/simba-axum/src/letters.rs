@@ -8,7 +8,7 @@ pub struct Letters(BTreeMap<String, usize>);
 
 impl Letters {
     /// Forgets the nodes that are gone, and gives each new one the first free letter.
-    pub(super) fn update<'a>(&mut self, labels: impl Iterator<Item = &'a str>) {
+    pub(crate) fn update<'a>(&mut self, labels: impl Iterator<Item = &'a str>) {
         let mut new: BTreeSet<_> = labels.collect();
         self.0.retain(|label, _| new.remove(label.as_str()));
         let taken: BTreeSet<_> = self.0.values().copied().collect();
