@@ -59,6 +59,13 @@ pub(super) fn first_word(text: &str) -> (&str, &str) {
     (word, rest.trim_start_matches(BLANK))
 }
 
+/// The first word of an entry, if it has the form of a user before a command.
+pub(super) fn possible_user(entry: &str) -> Option<&str> {
+    let (user, command) = first_word(entry);
+    let is_name = user != "." && user.chars().all(|c| c.is_alphanumeric() || "._-@".contains(c));
+    (is_name && command.starts_with(|c| !"<>|&;".contains(c))).then_some(user)
+}
+
 fn unquoted(text: &str) -> &str {
     let text = text.trim_matches(BLANK);
     ['"', '\''].into_iter().find_map(|quote| text.strip_circumfix(quote, quote)).unwrap_or(text)

@@ -25,8 +25,8 @@ use std::{
 
 use flock::SharedLocks;
 use host::Host;
-use line::{Line, first_word};
-use writer::Writer;
+use line::{Line, first_word, possible_user};
+use writer::{Imported, Writer};
 
 const MAX_BYTES: u64 = 1 << 20;
 
@@ -35,13 +35,6 @@ const COMMON_USERS: [&str; 4] = ["root", "nobody", "www-data", "apache"];
 
 /// These begin a command, and are hardly ever arguments. So the word before them is a user.
 const COMMAND_STARTS: [&str; 6] = ["if ", "[ ", "cd /", "test -e /", "test -f /", "test -x /"];
-
-#[derive(Debug, PartialEq)]
-pub(crate) struct Imported {
-    /// The jobs file.
-    pub(crate) text: String,
-    pub(crate) warnings: Vec<String>,
-}
 
 /// Reads the crontab at `path`, or standard input for `-`. With `system`, it is known to have a user column.
 pub(crate) fn import(path: &Path, system: bool) -> Result<Imported, String> {
@@ -95,13 +88,6 @@ fn translate(bytes: &[u8], system: bool, host: &Host) -> Result<Imported, String
         writer.line(number, text, line);
     }
     Ok(writer.finish())
-}
-
-/// The first word of an entry, if it has the form of a user before a command.
-fn possible_user(entry: &str) -> Option<&str> {
-    let (user, command) = first_word(entry);
-    let is_name = user != "." && user.chars().all(|c| c.is_alphanumeric() || "._-@".contains(c));
-    (is_name && command.starts_with(|c| !"<>|&;".contains(c))).then_some(user)
 }
 
 /// Guesses whether the entries begin with users. Returns a warning unless they clearly do not.

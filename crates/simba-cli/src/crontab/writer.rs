@@ -9,13 +9,13 @@ use std::{
 };
 
 use super::{
-    Imported, command,
+    command,
     condition::{Dependence, host_dependence},
     day, exit_code,
     flock::SharedLocks,
     host::Host,
-    line::{Line, first_word, split_input, with_input},
-    possible_user, times,
+    line::{Line, first_word, possible_user, split_input, with_input},
+    times,
 };
 use crate::job::mail::{Address, Recipients};
 
@@ -43,6 +43,13 @@ const MAIL_COMMENT: &str = "\
 
 /// Values by their TOML keys.
 type Settings = BTreeMap<String, String>;
+
+#[derive(Debug, PartialEq)]
+pub(crate) struct Imported {
+    /// The jobs file.
+    pub(crate) text: String,
+    pub(crate) warnings: Vec<String>,
+}
 
 pub(super) struct Writer<'a> {
     host: &'a Host,

@@ -4,15 +4,7 @@ pub(crate) mod client;
 pub(crate) mod events;
 pub(crate) mod identity;
 
-use std::{
-    cell::RefCell,
-    fs,
-    net::ToSocketAddrs,
-    path::PathBuf,
-    sync::{Arc, Weak},
-    thread,
-    time::Duration,
-};
+use std::{fs, net::ToSocketAddrs, path::PathBuf, sync::Arc, thread};
 
 use simba::{
     Builder, Inspector, Simba, StoreOptions,
@@ -24,7 +16,7 @@ use tokio::sync::oneshot;
 use crate::{
     exit::{DENIED, Exit, UNAVAILABLE, USAGE},
     output::log,
-    process::runtime::block_on,
+    process::runtime::{OPENED, block_on},
     settings::{Settings, suggested_file},
 };
 
@@ -57,22 +49,6 @@ pub(crate) fn open_unchecked(settings: &Settings, how: Open) -> Result<Arc<dyn D
 
     OPENED.with_borrow_mut(|opened| opened.push(Arc::downgrade(&store)));
     Ok(store)
-}
-
-thread_local! {
-    /// The stores without a client, whose connections belong to this thread's runtime.
-    static OPENED: RefCell<Vec<Weak<dyn DynBackend>>> = RefCell::default();
-}
-
-/// Closes their connections before that runtime stops. A server logs each one that just breaks.
-pub(crate) async fn disconnect() {
-    let stores: Vec<_> = OPENED.with_borrow(|opened| opened.iter().filter_map(Weak::upgrade).collect());
-    for store in stores {
-        store.disconnect(Duration::from_secs(1)).await.ok();
-    }
-
-    // The connections of the stores that were dropped are still closing.
-    tokio::task::yield_now().await;
 }
 
 /// This process, as the owner of a session that it opens without a client.
