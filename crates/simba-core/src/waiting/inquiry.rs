@@ -15,8 +15,8 @@
 //! | the known session with another version | read their own names immediately |
 //! | anything else, or nothing | try immediately |
 //!
-//! Only the normal retry is replaced. A notification, a poll and the owner's expiry cause an attempt, also
-//! while an inquiry is in flight. No reply can begin a term, so a wrong one costs time only.
+//! Only the normal retry is replaced. A notification, a poll and the owner's expiry still cause an attempt.
+//! No reply can begin a term, so a wrong one costs time only.
 //!
 //! # Limits
 //! A lease that somebody deletes manually may change no version, and a store may forget a place in a queue.

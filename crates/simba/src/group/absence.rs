@@ -70,6 +70,16 @@ impl Failures {
         }
     }
 
+    /// Passes the streaks of the partitions that this member gives up to those that it gets instead.
+    ///
+    /// A partition is free during its backoff, so broken members swap theirs too often for any one of them to
+    /// fail a few times in one place.
+    pub(super) fn swap(&mut self, given_up: &[u32], gained: &[u32]) {
+        let streaks: Vec<_> = given_up.iter().filter_map(|index| self.streaks.remove(index)).collect();
+        let waiting = streaks.into_iter().filter(|streak| streak.began.is_none());
+        self.streaks.extend(gained.iter().copied().zip(waiting));
+    }
+
     /// Returns how long a member with these partitions, in ascending order, leaves the group, if it does.
     pub(super) fn absence(&mut self, mine: &[u32], now: Instant, renew: Duration) -> Option<Duration> {
         self.streaks.retain(|index, _| mine.binary_search(index).is_ok());

@@ -56,6 +56,8 @@ pub(super) struct Member {
     inspector: Inspector,
     group: LeaseName,
     partitions: u32,
+    /// The others keep its partitions for so long, so each absence must be that much longer.
+    grace: Duration,
     moves: usize,
     start: Start,
     gate: Gate,
@@ -114,6 +116,7 @@ impl Member {
             inspector,
             group,
             partitions,
+            grace,
             moves,
             start,
             gate,
@@ -207,7 +210,7 @@ impl Member {
         if let Some(why) = stalled.filter(|_| has_peers) {
             let why =
                 format!("{why}; this member leaves the group temporarily, so that the others take over");
-            return Some((why, timing.lease() * 4));
+            return Some((why, self.grace.saturating_add(timing.lease() * 4)));
         }
 
         // A group with one partition has one slot, so its other nodes stand by unseen.
@@ -215,6 +218,7 @@ impl Member {
             return None;
         }
         let absence = lock(&self.failures).absence(&mine, self.client.now(), timing.renew())?;
+        let absence = absence.saturating_add(self.grace);
         let why = format!(
             "the work keeps failing on this node; leaving its partitions to other members for up to {}",
             Roughly(absence)
@@ -560,6 +564,8 @@ impl Member {
         let contending = self.elections.keys().chain(self.ending.keys()).copied().collect();
         let max = self.moves.saturating_sub(self.ending.len());
         let moved = self.roster.moves(me, &contending, &self.owned(), max);
+
+        lock(&self.failures).swap(&moved.end, &moved.begin);
 
         let mut moves = !moved.begin.is_empty();
         for index in moved.end {

@@ -28,6 +28,12 @@ fn member(
                 "slow error" => {
                     return sleep(secs(20 + u64::from(partition.index()))).map(|()| Err("no key")).await;
                 }
+                "uneven error" => {
+                    let token = partition.term().token().get();
+                    return sleep(secs(1 + (token + u64::from(partition.index())) % 6))
+                        .map(|()| Err("no key"))
+                        .await;
+                }
                 "panic" => panic!("no key"),
                 "subtask" => drop(partition.term().spawn(async { panic!("no key") })),
                 _ => {}
@@ -65,6 +71,48 @@ async fn the_others_take_the_partitions_of_a_broken_member() {
                 sleep(secs(1)).await;
             }
         }
+    }
+}
+
+/// A partition is free during its backoff, so such members swap theirs all the time.
+#[tokio::test(start_paused = true)]
+async fn several_broken_members_leave_too() {
+    for partitions in [12, 32, 96] {
+        let cluster = Cluster::paused();
+        let starts = Starts::default();
+        for (label, failure) in [("a", ""), ("b", "uneven error"), ("c", "uneven error")] {
+            member(&cluster, &starts, label, (partitions, OnError::StepDown), move |_| failure);
+            sleep(millis(700)).await;
+        }
+
+        let limit = Instant::now() + secs(120);
+        while holders(&cluster, partitions).iter().any(|holder| holder.as_deref() != Some("a")) {
+            assert!(Instant::now() < limit, "{partitions}: {:?}", holders(&cluster, partitions));
+            sleep(secs(1)).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_absence_outlasts_the_grace_period() {
+    let cluster = Cluster::paused();
+    for label in ["a", "broken"] {
+        let group = cluster.node(label).build().unwrap().group("g", 6).unwrap().grace(secs(120));
+        let task = group.run_fn(move |partition| async move {
+            sleep(secs(2)).await;
+            (label == "a").ok_or("no key")?;
+            partition.term().revoked().await;
+            Ok::<_, &str>(())
+        });
+        task.unwrap().detach();
+        sleep(secs(1)).await;
+    }
+
+    sleep(secs(60)).await;
+    let limit = Instant::now() + secs(140);
+    while holders(&cluster, 6).iter().any(|holder| holder.as_deref() != Some("a")) {
+        assert!(Instant::now() < limit, "{:?}", holders(&cluster, 6));
+        sleep(secs(1)).await;
     }
 }
 
