@@ -2,9 +2,12 @@
 //!
 //! A member keeps its share of the partitions even if their work fails, because one bad partition must not
 //! move the others. If all of them keep failing, the cause is probably this host, such as a missing secret.
+//!
+//! A partition is free during its backoff, so several broken members swap theirs all the time. The failures
+//! of a partition that has moved away therefore still count, until some work succeeds here.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -28,7 +31,12 @@ const MAX_ABSENCE: Duration = Duration::from_secs(600);
 /// The failures of a member's partitions.
 #[derive(Default)]
 pub(super) struct Failures {
+    /// Also of partitions that it no longer has.
     streaks: BTreeMap<u32, Streak>,
+    /// The start of each run in progress.
+    runs: BTreeMap<u32, Instant>,
+    /// The partitions whose last run has worked.
+    working: BTreeSet<u32>,
     /// Zero once some work has succeeded.
     last_absence: Duration,
 }
@@ -37,60 +45,67 @@ pub(super) struct Failures {
 struct Streak {
     count: u32,
     since: Instant,
-    /// How long the last of these runs lasted.
-    lasted: Duration,
-    /// The start of the run in progress.
-    began: Option<Instant>,
-}
-
-impl Streak {
-    fn goes_on(&self, now: Instant, renew: Duration) -> bool {
-        // With `OnError::Restart`, a few failures take less time than a hiccup of a database.
-        let is_long = self.count >= FEW && now.saturating_since(self.since) >= renew * 2;
-        let has_recovered = self.began.is_some_and(|began| now.saturating_since(began) > self.lasted + renew);
-        is_long && !has_recovered
-    }
+    /// How long the longest of these runs lasted.
+    longest: Duration,
 }
 
 impl Failures {
-    fn set_run(&mut self, index: u32, began: Option<Instant>) {
-        self.streaks.entry(index).and_modify(|streak| streak.began = began);
-    }
-
     fn ran(&mut self, index: u32, began: Instant, now: Instant, ending: Ending) {
         let lasted = now.saturating_since(began);
+        self.runs.remove(&index);
+
         if ending == Ending::Returned || lasted >= HEALTHY_RUN {
             self.streaks.remove(&index);
+            self.working.insert(index);
             self.last_absence = Duration::ZERO;
         } else if ending == Ending::Failed {
-            let (count, since) = self.streaks.get(&index).map_or((0, now), |last| (last.count, last.since));
-            self.streaks.insert(index, Streak { count: count.saturating_add(1), since, lasted, began: None });
-        } else {
-            self.set_run(index, None);
+            self.working.remove(&index);
+            let streak =
+                self.streaks.entry(index).or_insert(Streak { count: 0, since: now, longest: lasted });
+            streak.count = streak.count.saturating_add(1);
+            streak.longest = streak.longest.max(lasted);
         }
-    }
-
-    /// Passes the streaks of the partitions that this member gives up to those that it gets instead.
-    ///
-    /// A partition is free during its backoff, so broken members swap theirs too often for any one of them to
-    /// fail a few times in one place.
-    pub(super) fn swap(&mut self, given_up: &[u32], gained: &[u32]) {
-        let streaks: Vec<_> = given_up.iter().filter_map(|index| self.streaks.remove(index)).collect();
-        let waiting = streaks.into_iter().filter(|streak| streak.began.is_none());
-        self.streaks.extend(gained.iter().copied().zip(waiting));
     }
 
     /// Returns how long a member with these partitions, in ascending order, leaves the group, if it does.
     pub(super) fn absence(&mut self, mine: &[u32], now: Instant, renew: Duration) -> Option<Duration> {
-        self.streaks.retain(|index, _| mine.binary_search(index).is_ok());
-        let failing = self.streaks.values().filter(|streak| streak.goes_on(now, renew)).count();
-        if mine.is_empty() || failing < mine.len() {
+        let is_mine = |index: &u32| mine.binary_search(index).is_ok();
+        self.working.retain(is_mine);
+
+        let has_long_run = self.runs.values().any(|began| now.saturating_since(*began) >= HEALTHY_RUN);
+        if has_long_run || !self.working.is_empty() {
+            self.streaks.retain(|index, _| is_mine(index));
+            return None;
+        }
+
+        if !self.keep_failing(mine, now, renew) || self.may_have_recovered(now, renew) {
             return None;
         }
 
         self.streaks.clear();
         self.last_absence = (self.last_absence * 2).clamp(FIRST_ABSENCE, MAX_ABSENCE);
         Some(self.last_absence)
+    }
+
+    /// Whether most of these partitions have failed, and the failures amount to a few for each.
+    fn keep_failing(&self, mine: &[u32], now: Instant, renew: Duration) -> bool {
+        let failed = mine.iter().filter(|index| self.streaks.contains_key(index)).count();
+
+        // With `OnError::Restart`, a few failures take less time than a hiccup of a database.
+        let lasting = self.streaks.values().filter(|streak| now.saturating_since(streak.since) >= renew * 2);
+        let failures: usize = lasting.map(|streak| streak.count.min(FEW) as usize).sum();
+
+        failed * 2 > mine.len() && failures >= mine.len() * FEW as usize
+    }
+
+    /// Whether a run in progress has outlasted the failed ones of its partition, or else those of all.
+    fn may_have_recovered(&self, now: Instant, renew: Duration) -> bool {
+        let longest = self.streaks.values().map(|streak| streak.longest).max().unwrap_or_default();
+
+        self.runs.iter().any(|(index, began)| {
+            let usual = self.streaks.get(index).map_or(longest, |streak| streak.longest);
+            now.saturating_since(*began) > usual + renew
+        })
     }
 }
 
@@ -113,7 +128,7 @@ pub(super) struct RecordedRun {
 impl RecordedRun {
     pub(super) fn begin(failures: &Arc<Mutex<Failures>>, index: u32, term: &Term) -> Self {
         let began = term.shared().clock.now();
-        lock(failures).set_run(index, Some(began));
+        lock(failures).runs.insert(index, began);
         Self { failures: Arc::clone(failures), index, term: term.clone(), began, has_succeeded: false }
     }
 }

@@ -565,8 +565,6 @@ impl Member {
         let max = self.moves.saturating_sub(self.ending.len());
         let moved = self.roster.moves(me, &contending, &self.owned(), max);
 
-        lock(&self.failures).swap(&moved.end, &moved.begin);
-
         let mut moves = !moved.begin.is_empty();
         for index in moved.end {
             moves |= self.end(index);
