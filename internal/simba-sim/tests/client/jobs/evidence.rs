@@ -122,6 +122,8 @@ pub(crate) struct JobEvidence {
     pub(crate) attempts: Vec<Attempt>,
     /// The indices of attempts that failed in a fault, and restarted. Their retry may have expired first.
     pub(crate) doubtful_failures: Vec<usize>,
+    /// The token and the end of each `term.spawn` task of graceful work, for which a handover waits.
+    pub(crate) awaited_subtasks: Vec<(u64, u64)>,
     pub(crate) views: Vec<View>,
     pub(crate) alerts: Vec<Alert>,
     /// `None` in the trial with real processes.

@@ -114,6 +114,7 @@ fn more_worlds_with_rare_races_lose_no_run() {
         (7_010_208, "a run with a fixed delay waits for its retry while the history cannot be written"),
         (7_011_017, "a manual run alerts, and a later leader gives up the retry of the run before it"),
         (7_012_911, "by a new leader's slow clock, a time comes only during its first run"),
+        (9_300_171, "a step-down waits for the subtask of a graceful attempt that has timed out"),
         (508_340_911, "a leader whose clock is ahead alerts about a run that the history lacks"),
         (508_342_786, "a forgotten host catches up a time that passed under a fixed delay"),
         (508_350_343, "a handover waits until the end of a manual run is recorded"),

@@ -22,6 +22,14 @@ pub(super) fn a_free_job_gets_a_leader(job: &Job<'_>) -> Verdict {
     let stalls = job.terms.iter().filter(|term| term.end == TermEnd::Stalled);
     taken = taken.and(&stalls.map(|term| term.span.end..term.span.end + world.lease + COOLDOWN).collect());
 
+    // A handover also waits for the subtask of an attempt that has timed out, until the deadline at most.
+    for term in job.terms.iter().filter(|term| term.end == TermEnd::Graceful) {
+        let subtasks = job.awaited_subtasks.iter().filter(|(token, _)| *token == term.token);
+        let deadline = term.span.end.saturating_add(world.lease);
+        let waits = subtasks.map(|(_, end)| term.span.end..(*end).clamp(term.span.end, deadline));
+        taken = taken.and(&waits.collect());
+    }
+
     for (index, node) in world.nodes.iter().enumerate() {
         let own_reigns = job.reigns.iter().filter(|reign| reign.term.node == index);
         let cooldowns = own_reigns.map(|reign| reign.span.end..reign.span.end + COOLDOWN);
