@@ -105,6 +105,13 @@ impl StartedSchedule {
         if is_edited != recorded.edited.is_some() && (!is_edited || self.context.runs.is_running()) {
             journal.change(Change::Edits(token, is_edited.then_some(plan.started_at)));
         }
+
+        // Under the former limit, the views and the alerts would take a longer retry for a hung one.
+        let limit = plan.time_limit();
+        let is_extended = recorded.timeout.is_some_and(|former| limit.is_none_or(|limit| limit > former));
+        if is_extended && plan.extras.keeps_retries && self.context.runs.is_running() {
+            journal.change(Change::Extends(token, limit));
+        }
     }
 
     /// The leader's work.

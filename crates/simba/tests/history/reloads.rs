@@ -74,6 +74,25 @@ async fn a_replacement_that_keeps_the_retries_leaves_them_to_a_later_one() {
     assert_eq!(outcomes(&a).await, [(120, "failed"); 3]);
 }
 
+/// The CLI's retries run under the time limit of the newest definition.
+#[tokio::test(start_paused = true)]
+async fn a_kept_retry_does_not_hang_within_a_longer_time_limit() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    let schedule = |limit| job(&a, "every 600s at 10s").retries(1).record_timeout(secs(limit));
+    let work = async |tick: Tick| {
+        (tick.retry() > 0).ok_or("timed out")?;
+        tokio::time::sleep(secs(300)).await;
+        Ok::<_, &str>(())
+    };
+    let election = schedule(2).run_fn(work).unwrap();
+
+    lab.run_for(secs(15)).await;
+    replace(schedule(400).keep_retries(true), &election);
+    lab.run_for(secs(200)).await;
+    assert_eq!(record(&a, "job").await.status(at(215)).state, simba::schedule::State::Running);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_replacement_takes_over_the_run_that_waits() {
     let lab = Lab::new();

@@ -267,7 +267,7 @@ pub(in crate::schedule) fn watch(started: &StartedSchedule) {
     let job = alerts.watch(name, rules, vec![Route::new(ROUTE, (), ())]);
 
     let tasks = watching.jobs.get(name).map_or(0, |job| job.tasks) + usize::from(is_new);
-    let has_time_limit = plan.options.timeout.or(plan.extras.recorded_timeout).is_some();
+    let has_time_limit = plan.time_limit().is_some();
     let remind_after = rules.remind_after;
     watching.jobs.insert(name.clone(), Job { when: plan.when.clone(), remind_after, has_time_limit, tasks });
     drop(watching);

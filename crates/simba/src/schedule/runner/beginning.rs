@@ -283,7 +283,7 @@ impl TermRunner<'_> {
         plan.installed = installed.min(Some(self.now()));
         plan.spread = self.options.jitter.filter(|jitter| !jitter.is_zero());
         plan.initial_delay = self.options.initial_delay;
-        plan.timeout = self.options.timeout.or(self.plan.extras.recorded_timeout);
+        plan.timeout = self.plan.time_limit();
         plan.max_restarts = self.options.max_restarts;
         plan.restarts = Some(restarts(self.options, &self.plan.when));
         plan.missed = Some(self.options.missed.as_text());

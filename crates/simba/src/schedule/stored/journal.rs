@@ -61,6 +61,8 @@ pub(crate) enum Change {
     HeldUp(FencingToken, Option<PlannedInstant>),
     /// This term's node has had another expression than its plan since this time, or has it no more.
     Edits(FencingToken, Option<PlannedInstant>),
+    /// A retry in this term may run under this longer time limit, or without one.
+    Extends(FencingToken, Option<Duration>),
     /// A hung run blocks the times between these two, and that has been reported.
     Blocks(PlannedInstant, PlannedInstant),
     /// The job is switched off on this node from this time on.
@@ -105,21 +107,10 @@ impl Change {
             Self::Waits(token, waiting) => history.set_waiting(*token, waiting.clone()),
             Self::Moves(token, moved) => history.set_moved(*token, *moved),
             Self::HandsOver(token, handover) => history.hand_over(*token, *handover),
-            Self::Stops(token) => {
-                if let Some(plan) = history.plan.as_mut().filter(|plan| plan.token == *token) {
-                    plan.stopped = true;
-                }
-            }
-            Self::HeldUp(token, since) => {
-                if let Some(plan) = history.plan.as_mut().filter(|plan| plan.token == *token) {
-                    plan.held_up_since = *since;
-                }
-            }
-            Self::Edits(token, since) => {
-                if let Some(plan) = history.plan.as_mut().filter(|plan| plan.token == *token) {
-                    plan.edited = *since;
-                }
-            }
+            Self::Stops(token) => change_plan(history, *token, |plan| plan.stopped = true),
+            Self::HeldUp(token, since) => change_plan(history, *token, |plan| plan.held_up_since = *since),
+            Self::Edits(token, since) => change_plan(history, *token, |plan| plan.edited = *since),
+            Self::Extends(token, limit) => change_plan(history, *token, |plan| plan.timeout = *limit),
             Self::Blocks(first, until) => history.block(*first, *until),
             Self::SwitchesOff(node, since) => history.switch_off_at(node, *since),
             Self::AttributesSwitch(node, term, by, at) => history.attribute_switch(node, *term, *by, *at),
@@ -133,9 +124,16 @@ impl Change {
     fn supersedes(&self, earlier: &Self) -> bool {
         match (self, earlier) {
             (Self::Run(_) | Self::Repairs(_), _) => false,
-            (Self::Leads(..), Self::StandsBy(..)) => true,
+            (Self::Leads(..), Self::StandsBy(..) | Self::Extends(..)) => true,
             _ => discriminant(self) == discriminant(earlier),
         }
+    }
+}
+
+/// Changes the plan of this term, unless a later one has replaced it.
+fn change_plan(history: &mut History, token: FencingToken, change: impl FnOnce(&mut RecordedPlan)) {
+    if let Some(plan) = history.plan.as_mut().filter(|plan| plan.token == token) {
+        change(plan);
     }
 }
 
