@@ -352,3 +352,31 @@ fn a_failure_alerts_if_the_last_one_was_repaired_while_no_host_ran() {
     until_in(&sandbox, "alerts", "failing a\nrecovered a\nfailing a\n");
     cron.end();
 }
+
+#[test]
+fn a_record_that_cannot_be_written_alerts_and_fails_the_health_check() {
+    let sandbox = CliSandbox::new();
+    write(&sandbox, &format!("{DEFAULTS}[jobs.a]\nevery = '1s'\ncommand = 'touch ran'"));
+    let cron = start(&sandbox, &[LONG_LEASE]);
+    sandbox.until_there("ran");
+    assert_eq!(sandbox.run(&["health"]).code, Some(0));
+
+    let refuse =
+        "create trigger refuse before insert on simba_record begin select raise(abort, 'over quota'); end";
+    sandbox.open_database().execute_batch(refuse).unwrap();
+    until_in(&sandbox, "alerts", "store_down");
+    let messages = sandbox.read("messages");
+    assert!(
+        messages.contains("cannot write the state of its jobs") && messages.contains("over quota"),
+        "{messages}"
+    );
+
+    let health = sandbox.run(&["health"]);
+    assert!(health.code == Some(1) && health.err.contains("the record of the job \"a\""), "{health:?}");
+
+    sandbox.open_database().execute_batch("drop trigger refuse").unwrap();
+    until_in(&sandbox, "alerts", "store_up");
+    assert_eq!(sandbox.run(&["health"]).code, Some(0));
+    cron.end();
+    assert_eq!(sandbox.read("alerts"), "store_down\nstore_up\n");
+}

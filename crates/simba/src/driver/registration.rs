@@ -95,6 +95,11 @@ pub(crate) trait Registration: Any + Send + Sync {
         false
     }
 
+    /// Why it cannot do its work, although the client may have a session.
+    fn trouble(&self) -> Option<String> {
+        None
+    }
+
     /// Gives up what it holds, and takes nothing during the pause. If it `waits`, work that ends by itself
     /// comes to its end first.
     fn hand_over(self: Arc<Self>, pause: Pause, waits: bool) -> BoxFuture<'static, ()>;

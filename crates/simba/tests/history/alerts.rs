@@ -139,18 +139,19 @@ async fn an_unreported_outage_names_no_job_that_is_only_seconds_late() {
     let lab = Lab::new();
     let pager = Pager::default();
     let a = pager.of(lab.node("a"));
-    drop(job(&a, "every 1200s at 60s").run_fn(async |_| ()).unwrap());
+    let held = lab.run("the lock", a.lock("db").unwrap().acquire()).await.unwrap();
+    drop(job(&a, "every 1200s at 60s").lock("db").unwrap().run_fn(async |_| ()).unwrap());
     for number in 0..30 {
         let schedule = a.schedule(&format!("later-{number}"), "every 1200s at 110s".parse().unwrap());
-        drop(schedule.unwrap().run_fn(async |_| ()).unwrap());
+        drop(schedule.unwrap().lock("db").unwrap().run_fn(async |_| ()).unwrap());
     }
 
-    lab.run_for(secs(50)).await;
-    for (mode, seconds) in [(Mode::Unclaimed, 63), (Mode::Fail, 4), (Mode::Unclaimed, 25), (Mode::Pass, 100)]
-    {
+    for (mode, seconds) in [(Mode::Pass, 113), (Mode::Fail, 4), (Mode::Pass, 25)] {
         lab.store.set(mode);
         lab.run_for(secs(seconds)).await;
     }
+    drop(held);
+    lab.run_for(secs(100)).await;
     assert_eq!(pager.subjects(), ["a can reach the store again; still behind: job"]);
 }
 
@@ -253,19 +254,151 @@ async fn a_callback_does_not_keep_its_client_open() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_client_with_a_callback_keeps_an_alert_record() {
+async fn the_alerts_of_a_healthy_job_write_nothing() {
     let lab = Lab::new();
-    let a = lab.node("a");
-    drop(Log::default().start(job(&a, "every 60s"), secs(1)));
-    let has_record = async || {
-        lab.run_for(secs(400)).await;
-        let kind = simba::backend::RecordKind::new("alert");
-        soon("the record", a.inspect().record(kind, &name("job"))).await.unwrap().is_some()
-    };
+    let pager = Pager::default();
+    let [a, b] = ["a", "b"].map(|label| pager.of(lab.node(label)));
+    for simba in [&a, &b] {
+        drop(job(simba, "every 86400s at 30s").run_fn(async |_| ()).unwrap());
+    }
 
-    assert!(!has_record().await);
-    Pager::default().of(a.clone());
-    assert!(has_record().await);
+    let version_after = async |seconds| {
+        lab.run_for(secs(seconds)).await;
+        let kind = simba::backend::RecordKind::new("job");
+        soon("the record", a.inspect().record(kind, &name("job"))).await.unwrap().unwrap().version
+    };
+    assert_eq!(version_after(35).await, version_after(700).await);
+    assert_eq!(pager.subjects(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_cannot_write_a_record_says_so_and_says_when_it_can_again() {
+    // The first job has no record yet when the writes begin to fail.
+    for works_for in [0, 10] {
+        let lab = Lab::new();
+        let pager = Pager::default();
+        let a = pager.of(lab.node("a"));
+        let log = Log::default();
+        drop(log.start(job(&a, "every 3600s at 30s"), secs(1)));
+        if works_for > 0 {
+            lab.run_for(secs(works_for)).await;
+        }
+
+        lab.store.set(Mode::RecordsDenied);
+        lab.run_for(secs(50)).await;
+        assert_eq!(pager.subjects(), ["a cannot write the state of its jobs"], "{works_for}");
+        let alert = &pager.all()[0];
+        assert_eq!(alert.kind, AlertKind::StoreDown);
+        assert!(
+            alert.details.contains("Seen for:  job\nCause:  ") && alert.details.contains("may only read"),
+            "{alert}"
+        );
+
+        lab.run_for(secs(400)).await;
+        assert_eq!((pager.all().len(), log.seen().len()), (1, 0), "{:?}", pager.subjects());
+
+        lab.store.set(Mode::Pass);
+        lab.run_for(secs(100)).await;
+        assert_eq!(pager.subjects()[1..], ["a can reach the store again"], "{works_for}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_no_node_can_start_alerts_once_and_recovers() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = pager.of(lab.node("a"));
+    let broken = job(&a, "every 3600s at 30s").check(|| Err("the program is missing"));
+    drop(broken.run_fn(async |_| ()).unwrap());
+
+    lab.run_for(secs(400)).await;
+    assert_eq!(pager.subjects(), ["job failed on a"]);
+    assert!(pager.all()[0].details.contains("cannot run: the program is missing"), "{}", pager.all()[0]);
+
+    drop(job(&pager.of(lab.node("b")), "every 3600s at 30s").run_fn(async |_| ()).unwrap());
+    lab.run_for(secs(100)).await;
+    assert_eq!(pager.subjects(), ["job failed on a", "job recovered on b"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_leaves_an_alert_to_its_sender_until_that_has_stalled() {
+    let lab = Lab::new();
+    let a = lab.killable_node("a");
+    a.simba.on_alert(|_| std::future::pending::<()>()).unwrap();
+    let start = |simba| job(simba, "every 3600s at 10s").run_fn(async |_| Err::<(), _>("broken")).unwrap();
+    led(&start(&a.simba)).await;
+
+    let pager = Pager::default();
+    let b = pager.of(lab.node("b"));
+    drop(start(&b));
+    lab.run_for(secs(15)).await;
+    a.kill().await;
+
+    // It has seen the sender since its first check, after 20 s.
+    lab.run_for(secs(85)).await;
+    assert_eq!(pager.subjects(), [""; 0]);
+    lab.run_for(secs(20)).await;
+    assert_eq!(pager.subjects(), ["job failed on a"]);
+}
+
+/// An outage interrupts the run at 10 s. Each later run fails.
+async fn interrupt_by_an_outage(lab: &Lab, simba: &Simba) {
+    let work = async |tick: Tick| {
+        if tick.planned_instant() == at(10) {
+            std::future::pending::<()>().await;
+        }
+        Err::<(), _>("broken")
+    };
+    drop(job(simba, "every 300s at 10s").run_fn(work).unwrap());
+
+    for (mode, seconds) in [(Mode::Pass, 15), (Mode::Fail, 40), (Mode::Pass, 100)] {
+        lab.store.set(mode);
+        lab.run_for(secs(seconds)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_line_in_a_summary_mutes_no_later_failure() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = pager.of(lab.node("a"));
+    interrupt_by_an_outage(&lab, &a).await;
+
+    lab.run_for(secs(600)).await;
+    let summary = "a can reach the store again; runs are owed: job";
+    assert_eq!(pager.subjects(), ["a cannot reach the store", summary, "job failed on a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_sends_its_own_alert_if_the_summary_fails() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = lab.node("a");
+    let calls = pager.clone();
+    let callback = move |alert: Alert| {
+        std::future::ready(if alert.job.is_some() { Ok(calls.page(alert)) } else { Err("the pager is down") })
+    };
+    a.on_alert(callback).unwrap();
+
+    interrupt_by_an_outage(&lab, &a).await;
+    assert_eq!(pager.subjects(), ["job was interrupted on a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_time_that_an_outage_has_cost_is_only_in_the_summary() {
+    let lab = Lab::new();
+    let pager = Pager::default();
+    let a = pager.of(lab.node("a"));
+    drop(job(&a, "every 300s at 40s").missed(Missed::Skip).run_fn(async |_| ()).unwrap());
+
+    for (mode, seconds) in [(Mode::Pass, 10), (Mode::Fail, 50), (Mode::Pass, 400)] {
+        lab.store.set(mode);
+        lab.run_for(secs(seconds)).await;
+    }
+    assert_eq!(
+        pager.subjects(),
+        ["a cannot reach the store", "a can reach the store again; runs are owed: job"]
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -87,14 +87,14 @@ fn the_reads_at_rest_do_not_grow_with_the_jobs() {
             let nodes = [node(site, jobs).await, node(site, jobs).await];
             sleep(ms(RENEW / 2)).await;
 
-            // In each round the leader reads triggers and pauses, and the standby histories. The alerts of
-            // each node read the claims and three kinds of records once.
+            // In each round the leader reads the wake-ups, and the standby the records. The alerts of each
+            // node read the records once.
             take_reads(site);
             sleep(ms(60 * RENEW)).await;
-            assert_eq!(take_reads(site), [60 + 2, 2 * 60 + 2 * 3, 0], "{jobs} jobs");
+            assert_eq!(take_reads(site), [0, 2 * 60 + 2, 0], "{jobs} jobs");
 
             assert_eq!(nodes[0].inspect().schedules("").await.unwrap().len(), jobs);
-            assert_eq!(take_reads(site), [1, 3, 1], "a listing of {jobs} jobs");
+            assert_eq!(take_reads(site), [0, 2, 1], "a listing of {jobs} jobs");
         });
     }
 }
@@ -112,7 +112,7 @@ fn a_listing_reads_the_patterns_of_all_standbys_together() {
 
         take_reads(site);
         let jobs = leader.inspect().schedules("").await.unwrap();
-        assert_eq!(take_reads(site), [1, 3, 1]);
+        assert_eq!(take_reads(site), [0, 2, 1]);
         assert_eq!(jobs.iter().filter(|job| job.others.len() == 1).count(), 25);
     });
 }
@@ -189,22 +189,6 @@ fn a_check_during_a_handover_reads_no_job_by_itself() {
 }
 
 #[test]
-fn a_job_that_no_sweep_covers_still_gets_its_check() {
-    run(100, async |site| {
-        let leader = node(site, MANY_JOBS).await;
-        let _standby = node(site, MANY_JOBS).await;
-
-        // The standby cannot record its plans.
-        site.state().nodes[1].writes_break_until = u64::MAX;
-        leader.close().await;
-
-        take_listings(site);
-        sleep(ms(CHECK_INTERVAL + RENEW)).await;
-        assert!(take_listings(site) >= MANY_JOBS as u64);
-    });
-}
-
-#[test]
 fn a_failure_that_a_sweep_finds_waits_for_no_other_sweep() {
     run(100, async |site| {
         // This leader has no alerts, so it leaves the failure unreported.
@@ -215,7 +199,7 @@ fn a_failure_that_a_sweep_finds_waits_for_no_other_sweep() {
         leader.trigger("job-0").unwrap().start(ms(2 * RENEW)).await.unwrap().end().await.unwrap();
         leader.close().await;
 
-        // The first check finds it, and a second look confirms it 5 s later.
+        // The first check finds it.
         let _successor = node(site, MANY_JOBS).await;
         assert_eq!(site.state().report.counts.get("alert"), Some(&1));
     });

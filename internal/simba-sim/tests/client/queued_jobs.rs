@@ -76,13 +76,13 @@ fn the_queue_of_a_dead_leader_does_not_count_as_moving() {
         let (standby, pages) = node(site, 60).await;
         drain_client(&standby, ms(DAY)).await;
 
-        // By then 36 runs have started.
+        // By then 34 runs have finished. Only a leader would report the next two as interrupted.
         site.time.sleep_until(DUE + 70_000).await;
         site.state().nodes[0].is_dead = true;
         sleep(ms(45_000)).await;
 
         let overdue = pages.lock().unwrap().iter().filter(|(_, kind)| *kind == AlertKind::Overdue).count();
-        assert_eq!(overdue, 60 - 36);
+        assert_eq!(overdue, 60 - 34);
     });
 }
 

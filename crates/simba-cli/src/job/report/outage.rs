@@ -122,7 +122,7 @@ impl Outages {
                 delivery_time: job.hook_timeout,
                 is_disabled: !job.enabled,
                 skips_store_alerts: !job.store_alerts,
-                ..Rules::of(&job.options, &job.when)
+                ..Rules::of(&job.options)
             };
             let state = self.alerts.watch(&job.name, rules, routes::of(job));
             watched.insert(job.name.clone(), Watched { job: Arc::clone(job), state });
@@ -264,6 +264,10 @@ impl Outages {
             NodeAlert::Unreadable { jobs, cause } => {
                 self.marker.begin(now());
                 wording.unreadable(jobs, &hide_in_text(cause))
+            }
+            NodeAlert::Unwritable { jobs, cause } => {
+                self.marker.begin(now());
+                wording.unwritable(jobs, &hide_in_text(cause))
             }
             NodeAlert::Summary { lasted, jobs } => {
                 self.marker.sending_end(route);

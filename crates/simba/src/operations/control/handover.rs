@@ -391,7 +391,7 @@ impl RequestHandler {
             (Err(_), _) => Some(format!("its engine did not respond within {limit:?}")),
             (Ok(None), _) => Some("it is shutting down".to_owned()),
             (Ok(Some(Err(failure))), _) => Some(failure.message),
-            (Ok(Some(Ok(_))), SessionStatus::Live) => None,
+            (Ok(Some(Ok(_))), SessionStatus::Live) => registrations.iter().find_map(|(_, one)| one.trouble()),
             (Ok(Some(Ok(_))), _) => Some("it has no session with the store, or cannot renew it".to_owned()),
         };
         let store = self.location.as_ref().map(Location::hashes).unwrap_or_default();

@@ -8,7 +8,7 @@ use std::time::Duration;
 use simba_backend::PlannedInstant;
 use simba_core::schedule::{OwedTime, Waiting};
 
-use super::{change::Change, rules::Rules, view::View};
+use super::{change::Change, view::View};
 
 /// What will happen to the run that a job owes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub enum Advice {
         /// Whether its run may have done some or all of its work.
         had_started: bool,
     },
-    /// The work of a scheduled time may be done: by its own run, or after an edit by that for another one.
+    /// The work of a scheduled time may be done: for example by an attempt whose term has ended.
     Uncertain {
         /// The scheduled time.
         at: PlannedInstant,
@@ -48,59 +48,48 @@ pub enum Advice {
 }
 
 impl Advice {
-    /// The advice for an alert `about` a change. `leads` says whether this node leads the job.
-    pub(super) fn of(view: &View<'_>, about: Option<&Change>, rules: Rules, leads: bool) -> Self {
-        let Some((job, status)) = view.stored else { return Self::Unknown };
+    /// The advice for an alert `about` a change, or for the job as a whole.
+    pub(super) fn of(view: &View, about: Option<&Change>) -> Self {
+        let View { ended, at, .. } = *view;
+        let job = view.job.viewed(at, ended);
         let run = about.and_then(|change| change.run.as_ref());
-        let uncertain = |at| Self::Uncertain { at, last_success: status.last_success };
+        let uncertain = |at| Self::Uncertain { at, last_success: job.health.last_success };
 
         if let Some(run) = run.filter(|run| run.uncertain && (run.backfill || !run.manual)) {
             return uncertain(run.last_time());
         }
-        if status.is_running {
+        if job.run.is_some() && view.leader.is_some() {
             return Self::Running;
         }
-        if let Some(waiting) = job.history.waiting() {
-            return Self::Waits(waiting.clone(), view.plan.and_then(|plan| plan.overdue_after));
+        if let Some(waiting) = job.waiting.clone().filter(|_| Some(job.token) > ended) {
+            return Self::Waits(waiting, job.plan.options.overdue_after);
         }
 
-        // A fixed delay has no scheduled times to repeat.
-        let has_times = job.when.as_ref().is_some_and(|when| when.delay().is_none());
-        let is_behind = status.failures > 0 || !status.overdue.is_zero();
+        let is_failing = job.health.is_failing();
+        let is_behind = is_failing || job.lateness(at, ended).is_some_and(|late| late.since < at);
+        let has_failed_manually = is_failing && run.is_some_and(|run| run.manual && run.has_failed());
 
-        // Another node may have other settings, so only its record says that it has given a run up.
-        let may_restart = rules.restarts || !leads;
-        let lost = if has_times && is_behind { job.last_lost(may_restart, view.at) } else { None };
+        // A run that is still to come may make a repair needless. If later times were lost too, the advice is
+        // about the run that the alert names.
+        let is_idle = job.open.is_empty() && !job.is_busy();
+        let lost = if (is_behind && is_idle) || has_failed_manually { view.lost_times() } else { Vec::new() };
+        let own = lost.iter().rfind(|time| about.is_none_or(|change| is_about(change, time)));
 
-        let has_failed_manually =
-            status.failures > 0 && run.is_some_and(|run| run.manual && run.has_failed());
-
-        // If later times were lost too, the advice is still about the run that the alert names.
-        let mut own = None;
-        if lost.is_some() || (has_times && has_failed_manually) {
-            let given_up = job.owed(view.at).into_iter().filter(|time| time.is_final);
-            own = given_up.chain(lost).rfind(|time| about.is_none_or(|change| is_about(change, time, view)));
-        }
-
-        let first_run = view.plan.and_then(|plan| plan.first_run);
-        let postponed = first_run.filter(|time| *time > view.at && status.failures == 0);
+        let postponed = job.health.delayed_until.filter(|until| *until > at && !is_failing);
 
         match own {
             Some(time) if time.is_uncertain => uncertain(time.scheduled),
             Some(time) => Self::Trigger { at: time.scheduled, had_started: time.had_started() },
-            None if job.leader.is_none() => Self::NoLeader,
-            None if job.history.held_up_since().is_some() => Self::ClaimAhead,
+            None if view.leader.is_none() => Self::NoLeader,
+            None if job.health.held_since.is_some() => Self::ClaimAhead,
             None if !is_behind => Self::CaughtUp,
             None if has_failed_manually => Self::ManualRun,
-            None if lost.is_some() => Self::OtherRunLost,
+            None if !lost.is_empty() => Self::OtherRunLost,
             None => postponed.map_or(Self::Unknown, Self::Postponed),
         }
     }
 }
 
-fn is_about(change: &Change, time: &OwedTime, view: &View<'_>) -> bool {
-    match &change.run {
-        Some(run) => run.covers(time.scheduled),
-        None => (view.last_time_until(change.since)..=change.covers).contains(&time.scheduled),
-    }
+fn is_about(change: &Change, time: &OwedTime) -> bool {
+    change.run.as_ref().map_or(time.scheduled == change.since, |run| run.covers(time.scheduled))
 }

@@ -50,7 +50,7 @@ const CONCURRENT_ALERTS: usize = 16;
 /// How long an alert waits for one of those places, before it is left to a retry.
 const PLACE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How many outcomes of a job wait behind a slow callback. The next check finds the others in the history.
+/// How many outcomes of a job wait behind a slow callback. The next check finds their alerts in the record.
 const BACKLOG: usize = 100;
 
 /// How often the session's status is read. That needs no call.
@@ -61,8 +61,8 @@ impl Simba {
     /// store fails or returns, even if the client has no schedule. It replaces an earlier callback, and also
     /// covers the schedules that run already.
     ///
-    /// Set it on every node. They share a record in the store, so that one of them reports each incident,
-    /// even if the job's leader has crashed. Without a callback a client makes none of those calls.
+    /// Set it on every node. Alerts wait in the job's record, so that one of the nodes reports each incident,
+    /// even if the job's leader has crashed. Without a callback a client does not check for them.
     ///
     /// If the callback returns an error, panics or takes longer than a minute, Simba drops it and sends the
     /// alert again: after a minute, and then at doubling intervals of up to an hour. A crash during a
@@ -262,8 +262,7 @@ pub(in crate::schedule) fn watch(started: &StartedSchedule) {
     }
 
     let plan = started.plan();
-    let rules =
-        Rules { delivery_time: Some(PLACE_TIMEOUT + CALL_TIMEOUT), ..Rules::of(&plan.options, &plan.when) };
+    let rules = Rules { delivery_time: Some(PLACE_TIMEOUT + CALL_TIMEOUT), ..Rules::of(&plan.options) };
     let job = alerts.watch(name, rules, vec![Route::new(ROUTE, (), ())]);
 
     let tasks = watching.jobs.get(name).map_or(0, |job| job.tasks) + usize::from(is_new);
@@ -389,6 +388,7 @@ fn word_node_alert(shared: &Shared, alert: &NodeAlert) -> Alert {
             wording.unreachable(*since, cause.as_deref())
         }
         NodeAlert::Unreadable { jobs, cause } => wording.unreadable(jobs, cause),
+        NodeAlert::Unwritable { jobs, cause } => wording.unwritable(jobs, cause),
         NodeAlert::Summary { lasted, jobs } => wording.summary(*lasted, jobs.as_deref()),
     }
 }

@@ -10,8 +10,8 @@ use super::{resend::Resend, route::Route};
 /// takes a few seconds should wake nobody.
 const MAX_UNREPORTED: Duration = Duration::from_secs(20);
 
-/// A job counts as unreadable after this long, which takes three failed reads.
-pub(super) const UNREADABLE_AFTER: Duration = Duration::from_secs(12);
+/// A job's record is reported as unreadable or unwritable after this long, which takes three failed calls.
+pub(super) const FAULT_AFTER: Duration = Duration::from_secs(12);
 
 /// How well a node reaches the store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,6 +20,8 @@ pub(super) enum Access {
     Works,
     /// The session works, but the state of a job cannot be read.
     Unreadable,
+    /// The same for a write, which stops that job.
+    Unwritable,
     Unreachable,
 }
 
@@ -124,7 +126,8 @@ impl Outage {
     /// How long ago the store may have failed, if a summary can follow as soon as it works. A node notices
     /// that only when a renewal is overdue.
     pub(super) fn age(&self, now: Instant) -> Option<Duration> {
-        if self.access == Access::Unreadable || !(self.has_worked || self.has_undelivered_summary()) {
+        let has_session = matches!(self.access, Access::Unreadable | Access::Unwritable);
+        if has_session || !(self.has_worked || self.has_undelivered_summary()) {
             return None;
         }
 
@@ -146,7 +149,7 @@ impl Outage {
 
         if self.access != Access::Works {
             let (began, ended) = self.span?;
-            let is_long = self.access == Access::Unreadable
+            let is_long = self.access != Access::Unreachable
                 || ended.saturating_since(began) >= MAX_UNREPORTED.min(self.timing.lease() / 3);
 
             let undelivered = Undelivered::Beginning(self.access);

@@ -2,15 +2,11 @@
 
 use std::time::Duration;
 
-use simba_parse::{ScheduleOptions, When};
-
-use crate::schedule::plan::restarts;
+use simba_parse::ScheduleOptions;
 
 /// The settings of a job on this node that its alerts depend on.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rules {
-    /// Whether an interrupted run restarts. It counts only if the leader has not recorded that.
-    pub restarts: bool,
     /// After how long the same problem is reported again.
     pub remind_after: Option<Duration>,
     /// How long a delivery may take.
@@ -22,9 +18,9 @@ pub struct Rules {
 }
 
 impl Rules {
-    /// The rules that follow from a job's schedule. The others have their defaults.
+    /// The rules that follow from a job's options. The others have their defaults.
     #[must_use]
-    pub fn of(options: &ScheduleOptions, when: &When) -> Self {
-        Self { restarts: restarts(options, when), remind_after: options.remind_after, ..Self::default() }
+    pub fn of(options: &ScheduleOptions) -> Self {
+        Self { remind_after: options.remind_after, ..Self::default() }
     }
 }

@@ -1,210 +1,138 @@
-//! What a node knows about a job at one time.
+//! What the passing of time adds to a job's record.
 //!
-//! A standby may have other settings than the leader, and another clock. So a view takes both from the
-//! leader's records wherever it can.
+//! That depends on whether the record's leader is alive, which only the lease shows. A node reads the lease
+//! only if either answer would add an alert.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use simba_backend::{LeaseName, PlannedInstant};
-use simba_core::schedule::{Calendar, History, RecordedPlan, Restart, Run, RunOutcome};
-use simba_parse::When;
-
-use super::{change::Position, rules::Rules};
-use crate::{
-    clock::millis,
-    schedule::{
-        ScheduleRecord,
-        job_status::{GRACE, State, Status, end, later},
-    },
+use simba_backend::{FencingToken, HeldRecord, LeaseRecord, PlannedInstant};
+use simba_core::{
+    job::{AlertKind, Kind, step},
+    schedule::{Calendar, OwedTime, Run, RunOutcome},
 };
 
-pub(super) struct View<'a> {
-    name: &'a LeaseName,
-    /// Oldest first, without skipped times.
-    runs: Vec<(Position, &'a Run)>,
-    pub(super) plan: Option<&'a RecordedPlan>,
-    pub(super) when: Option<&'a When>,
-    pub(super) history: &'a History,
-    /// `None` if the runs are from this node's memory.
-    pub(super) stored: Option<(&'a ScheduleRecord, Status)>,
+use super::rules::Rules;
+use crate::schedule::{
+    job_status::{GRACE, between, end, later},
+    record::{Job, JobEvent},
+};
+
+/// How often a record is read while a run is late.
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(20);
+
+/// The longest time between two reads. They find the alerts that other nodes could not deliver.
+pub(super) const IDLE_INTERVAL: Duration = Duration::from_secs(300);
+
+/// How often a disabled job is read that no host seems to have enabled.
+pub(super) const UNUSED_INTERVAL: Duration = Duration::from_secs(60);
+
+/// A record, with the lease that was read for it.
+#[derive(Debug)]
+pub(super) struct View {
+    pub(super) job: Arc<Job>,
+    /// The highest token whose term is over.
+    pub(super) ended: Option<FencingToken>,
+    pub(super) leader: Option<HeldRecord>,
+    /// The wall clock before the reads, so that a slow reply makes no job look overdue.
     pub(super) at: PlannedInstant,
 }
 
-impl<'a> View<'a> {
-    /// The history up to a run that has just ended on this node.
-    pub(super) fn of_outcome(
-        name: &'a LeaseName,
-        history: &'a History,
-        when: Option<&'a When>,
-        outcome: &'a Run,
-        at: PlannedInstant,
-    ) -> Self {
-        let key = |run: &Run| (run.token, run.scheduled, run.started);
-        let before = history.runs.iter().rev().take_while(|run| key(run) != key(outcome));
-        Self {
-            name,
-            runs: in_order(before.chain([outcome])),
-            plan: history.plan.as_ref(),
-            when,
-            history,
-            stored: None,
-            at,
-        }
+impl View {
+    /// The `lease` was read after the record. Its `ended` is right for each later read of the record.
+    pub(super) fn new(job: Arc<Job>, lease: Option<LeaseRecord>, at: PlannedInstant) -> Self {
+        let ended = match &lease {
+            Some(lease) if lease.held.is_some() => job.ended(Some(lease.token)),
+            free => job.ended(None).max(free.as_ref().map(|lease| lease.token)),
+        };
+        Self { job, ended, leader: lease.and_then(|lease| lease.held), at }
     }
 
-    /// `wall` is this node's clock, and `leads` says whether it leads the job.
-    pub(super) fn of_store(
-        job: &'a ScheduleRecord,
-        renew: Duration,
-        leads: bool,
-        wall: PlannedInstant,
-    ) -> Self {
-        let plan = job.history.plan.as_ref();
-        // The run of a dead leader is listed until its lease expires.
-        let leader = job.leader.as_ref().filter(|leader| leader.renewed_ago <= renew * 2);
-
-        // The store measures the term, which tells a standby what the leader's clock shows.
-        let mut at = wall;
-        if !leads
-            && job.is_recorded_by_leader()
-            && let Some((leader, elected)) = leader.zip(plan.and_then(|plan| plan.elected))
-        {
-            at = later(elected, leader.held_for).map_or(wall, |leader_time| leader_time.min(wall));
-        }
-
-        let mut status = job.status(at);
-        status.is_hung &= leader.is_some();
-
-        let runs = in_order(job.history.runs.iter().rev());
-        let ScheduleRecord { name, when, history, .. } = job;
-        Self { name, runs, plan, when: when.as_ref(), history, stored: Some((job, status)), at }
+    /// The run of a dead leader seems to hang until its lease expires.
+    pub(super) fn has_silent_attempt(&self, renew: Duration) -> bool {
+        self.job.live_attempt(self.ended).is_some()
+            && self.leader.as_ref().is_some_and(|leader| leader.renewed_ago > renew * 2)
     }
 
-    /// Logs why the problem of this scheduled time sends no alert now.
-    pub(super) fn withhold(&self, time: PlannedInstant, why: &str) {
-        let scheduled_ms = time.as_millis();
-        tracing::debug!(name: "AlertWithheld", scheduled_ms, "no alert about \"{}\" now: {why}", self.name);
-    }
-
-    /// The order of the history counts while it has that run, because a leader's clock may have been set
-    /// back. Without that run the order within its term is unknown, so the term counts from its last success.
-    pub(super) fn runs_after(&self, known: Position) -> impl Iterator<Item = &(Position, &'a Run)> {
-        let found = self.runs.iter().rposition(|(position, _)| position.is_same_run(known));
-        let was_ahead = known.started_ms > self.at.as_millis() + millis(GRACE);
-        let last_success = self.runs.iter().rposition(|(position, run)| {
-            position.token == known.token && run.outcome == RunOutcome::Succeeded && !run.backfill
-        });
-
-        // That success may be the recovery, unless a later leader can supply one.
-        let is_over = self.plan.is_some_and(|plan| plan.token.get() > known.token);
-        let first_news = last_success.map_or(0, |index| index + usize::from(is_over));
-
-        let runs = self.runs.iter().enumerate().filter(move |(index, (position, _))| match found {
-            Some(found) if found != *index => *index > found,
-            None if was_ahead && *index >= first_news => position.token >= known.token,
-            _ => *position > known,
-        });
-        runs.map(|(_, run)| run)
-    }
-
-    /// The last scheduled run before the manual run at this position, unless a success has made up for it.
-    pub(super) fn overtaken_by(&self, known: Position) -> Option<&'a Run> {
-        // Among older entries, that success may be gone.
-        let runs = in_order(self.history.runs.iter().take(History::KEPT).rev());
-        let found = runs.iter().position(|(position, run)| run.manual && position.is_same_run(known))?;
-
-        let is_cleared_by = |run: &Run| run.outcome == RunOutcome::Succeeded && !run.backfill;
-        let (_, run) = *runs[..=found].iter().rfind(|(_, run)| !run.manual || is_cleared_by(run))?;
-        (!run.manual && self.history.repairs().all(|time| time < run.scheduled)).then_some(run)
-    }
-
-    pub(super) fn last_position(&self, is_meant: impl Fn(&Run) -> bool) -> Position {
-        let runs = self.runs.iter().filter(|(_, run)| is_meant(run));
-        runs.map(|(position, _)| *position).next_back().unwrap_or_default()
-    }
-
-    /// The run that seems to hang.
-    pub(super) fn hung_run(&self) -> Option<&(Position, &'a Run)> {
-        let (_, status) = self.stored?;
-        self.runs.iter().rfind(|(_, run)| status.is_hung && run.outcome == RunOutcome::Running)
-    }
-
-    /// Whether another entry follows an interrupted run, or is expected to: its restart or its abandonment.
-    pub(super) fn restarts(&self, run: &Run, rules: Rules) -> bool {
-        run.outcome == RunOutcome::Interrupted
-            && self.history.restart_of(run, rules.restarts) != Restart::Never
-    }
-
-    /// A run for a past time is a recovery only if it leaves nothing overdue.
-    pub(super) fn is_recovery(&self, run: &Run) -> bool {
-        let is_clear = self.stored.is_some_and(|(job, status)| {
-            // A paused job is never overdue.
-            let hides_lost_time = status.state == State::Paused && job.history.failing_since.is_some();
-            status.failures == 0 && status.overdue.is_zero() && !hides_lost_time
-        });
-        run.outcome == RunOutcome::Succeeded && (!run.backfill || is_clear)
-    }
-
-    /// The entry of the latest scheduled time that no pause has skipped.
-    pub(super) fn latest(&self) -> Option<&'a Run> {
-        self.history.latest_unpaused()
-    }
-
-    /// The latest scheduled times, if they were missed and no run has made up for them.
-    pub(super) fn missed_times(&self) -> Option<&'a Run> {
-        let (job, status) = self.stored?;
-        let latest = self.latest()?;
-
-        let is_missed = latest.outcome == RunOutcome::Missed && !status.overdue.is_zero();
-        (is_missed && job.last_lost(true, self.at).is_some()).then_some(latest)
-    }
-
-    /// Whether the latest scheduled time was interrupted or missed since then, and will not run by itself.
-    pub(super) fn has_lost_run_since(&self, time: PlannedInstant, rules: Rules) -> bool {
-        let Some(run) = self.history.runs.iter().find(|run| !run.manual) else { return false };
-
-        let is_lost =
-            matches!(run.outcome, RunOutcome::Interrupted | RunOutcome::Missed) && !self.restarts(run, rules);
-        is_lost && self.history.failing_since.is_some() && end(run).max(run.last_time()) >= time
-    }
-
-    /// Whether any scheduled time lacks a success, and will not run by itself. A fixed delay has none.
-    pub(super) fn has_lost_times(&self) -> bool {
-        let Some((job, _)) = self.stored else { return false };
-        let has_times = self.when.is_some_and(|when| when.delay().is_none());
-        has_times && job.owed(self.at).iter().any(|time| time.is_final)
-    }
-
-    /// The latest scheduled time up to this one. Under a fixed delay, any time counts.
-    pub(super) fn last_time_until(&self, time: PlannedInstant) -> PlannedInstant {
-        self.when.and_then(|when| when.last_until(time)).unwrap_or(time)
-    }
-
-    /// Whether an operator has switched the job off on the node that has led it last.
-    pub(super) fn is_switched_off(&self) -> bool {
-        let Some((job, _)) = self.stored else { return false };
-        let last_leader = self.plan.and_then(|plan| plan.node.as_ref());
-        last_leader.is_some_and(|node| job.history.is_switched_off(node))
+    /// The times that lack a success, and will not run by themselves. A fixed delay has none to repeat.
+    pub(super) fn lost_times(&self) -> Vec<OwedTime> {
+        let mut times = self.job.viewed(self.at, self.ended).owed_list().times;
+        times.retain(|time| time.is_final && self.job.plan.when.delay().is_none());
+        times
     }
 }
 
-fn in_order<'a>(runs: impl Iterator<Item = &'a Run>) -> Vec<(Position, &'a Run)> {
-    let mut ordered: Vec<(Position, &Run)> = Vec::new();
-    for run in runs.filter(|run| !run.outcome.is_skipped()) {
-        // The ledger knows no start, and a late run starts long after its scheduled time.
-        let earliest = ordered.last().map_or(0, |(previous, _)| previous.started_ms + 1);
-        let assumed_start = run.scheduled.as_millis().max(earliest);
+/// The record after this event, unless that adds no alert and so is not worth a write.
+pub(super) fn with_alert(job: &Job, at: PlannedInstant, event: &JobEvent) -> Option<Job> {
+    let (next, _) = step(Some(job), at, event);
+    next.filter(|next| (next.outbox.latest, next.health.late) != (job.outbox.latest, job.health.late))
+}
 
-        let position = Position {
-            token: run.token.get(),
-            started_ms: run.started.map_or(assumed_start, PlannedInstant::as_millis),
-            stage: match run.outcome {
-                RunOutcome::Running => 0,
-                RunOutcome::Succeeded => 2,
-                _ => 1,
-            },
-        };
-        ordered.push((position, run));
+/// Whether `Watch` would add an alert, if the terms up to `ended` are over.
+pub(super) fn is_suspect(job: &Job, rules: Rules, at: PlannedInstant, ended: Option<FencingToken>) -> bool {
+    // It saves the copy of a healthy record.
+    let may_add = job.outbox.trouble().is_some() || job.problem(at, ended).is_some();
+    let watch = JobEvent::Watch { ended, remind_after: rules.remind_after };
+    may_add && !is_unused(job, rules) && with_alert(job, at, &watch).is_some()
+}
+
+/// Whether the job is disabled both on this node and on its last leader, or retired.
+pub(super) fn is_unused(job: &Job, rules: Rules) -> bool {
+    job.is_retired() || (rules.is_disabled && job.switches.is_disabled(&job.leader))
+}
+
+/// Whether the latest scheduled time was interrupted or missed since then, and will not run by itself.
+pub(super) fn has_lost_run_since(job: &Job, time: PlannedInstant) -> bool {
+    let latest = job.log.0.iter().find(|entry| entry.kind == Kind::Scheduled).filter(|_| !job.is_busy());
+    latest.cloned().map(Run::from).is_some_and(|run| {
+        matches!(run.outcome, RunOutcome::Interrupted | RunOutcome::Missed)
+            && end(&run).max(run.last_time()) >= time
+            && !job.owed.within(run.last_time()..=run.last_time()).is_empty()
+    })
+}
+
+/// How long after the last check `Watch` may first add an alert. That check was `elapsed` before `now`, and
+/// `leads` says whether this node is the record's leader.
+pub(super) fn check_delay(
+    job: &Job,
+    rules: Rules,
+    leads: bool,
+    now: PlannedInstant,
+    elapsed: Duration,
+) -> Duration {
+    if is_unused(job, rules) {
+        return UNUSED_INTERVAL;
     }
-    ordered
+
+    let just_after = |time: PlannedInstant, delay: Duration| {
+        let time = later(time, delay).unwrap_or(PlannedInstant::MAX);
+        (time >= now)
+            .then(|| elapsed.saturating_add(between(now, time)).saturating_add(Duration::from_secs(1)))
+    };
+
+    let attempt = job.live_attempt(None);
+    let is_reported = job.outbox.trouble() == Some(AlertKind::Hung);
+    let hang = attempt.and_then(|run| {
+        just_after(job.hangs_at(run), Duration::ZERO).or((!is_reported).then_some(CHECK_INTERVAL))
+    });
+
+    let horizon = later(now, IDLE_INTERVAL).unwrap_or(PlannedInstant::MAX);
+    let late = job.lateness(horizon, None).filter(|_| !leads || attempt.is_none()).and_then(|late| {
+        // A queue may stop moving at any time, and a leader may die. All jobs of a queue share their reads.
+        let may_wait = late.allowed > GRACE && job.waiting.is_some();
+        let is_recent = between(late.since, now).saturating_sub(late.allowed) <= IDLE_INTERVAL - GRACE;
+        let first_check = just_after(late.since, late.allowed.min(GRACE)).filter(|_| !may_wait);
+        first_check.or(is_recent.then_some(CHECK_INTERVAL))
+    });
+
+    // An operator may resume the job at any time.
+    let resumed = job.plan.when.next_after(now).filter(|_| job.is_paused(now) && !leads);
+    let resumed = resumed.and_then(|next| just_after(next, GRACE));
+
+    // A reminder that a run or a pause has put off may be a tenth of its interval late.
+    let last_alert = job.outbox.alerts.last().filter(|_| job.outbox.trouble().is_some());
+    let reminder = last_alert.zip(rules.remind_after).map(|(alert, interval)| {
+        just_after(alert.at, interval).unwrap_or((interval / 10).max(CHECK_INTERVAL))
+    });
+
+    [hang, late, resumed, reminder].into_iter().flatten().fold(IDLE_INTERVAL, Duration::min)
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use simba::{
     Simba,
-    schedule::{CancelError, PauseOptions, Refusal, RunOutcome, TriggerError, TriggeredRun},
+    schedule::{CancelError, PauseOptions, Refusal, RunOutcome, Tick, TriggerError, TriggeredRun},
 };
 
 use super::{
@@ -45,11 +45,13 @@ fn an_uncertain_run_gets_the_last_success_and_no_trigger() {
     run(async |site| {
         let pager = Pager::default();
         let simba = pager.node(site);
-        for (offset, second) in [(100, 500), (200, 520), (300, 900)] {
-            let job = Runs::default().start(job(&simba, &format!("every 3600s at {offset}s")), 1, |_| false);
-            until(site, second).await;
-            job.stop().await;
-        }
+        let work = async |tick: Tick| {
+            // The second run returns as if it had finished, although its check has failed.
+            let needed = if tick.planned_instant() == at(100) { 0 } else { 60_000 };
+            tick.term().ensure_valid(ms(needed)).ok();
+        };
+        let _job = job(&simba, "every 100s").run_fn(work).unwrap();
+        until(site, 290).await;
 
         let [message] = messages(&pager).try_into().unwrap();
         assert!(message.contains("last success: 2026-01-01T00:01:4"), "{message}");
@@ -138,24 +140,6 @@ fn a_late_cancel_spares_the_retry() {
 
         until(site, 100).await;
         assert_eq!(store.history("payroll").await.unwrap().runs[0].outcome, RunOutcome::Succeeded);
-    });
-}
-
-#[test]
-fn a_cancel_before_the_history_has_the_run_spares_its_repair() {
-    run(async |site| {
-        let _job = Runs::default().start(job(&node(site), "every 3600s at 10s"), 20, |_| false);
-        let operator = node(site);
-        until(site, 9).await;
-        site.state().nodes[0].failing_call = Some(("write", 13_000));
-
-        until(site, 11).await;
-        let store = operator.inspect();
-        assert_eq!(store.history("payroll").await.unwrap().runs[0].started, None);
-        store.cancel_run("payroll", "ops", ms(20_000)).await.unwrap();
-
-        until(site, 40).await;
-        assert!(repair(&operator, 10).await.unwrap().end().await.unwrap().is_success());
     });
 }
 

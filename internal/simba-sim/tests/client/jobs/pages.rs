@@ -9,7 +9,6 @@ use simba::{
         AlertKind::{self, Failing, Hung, Overdue, Recovered, StoreDown, StoreUp},
         Missed, State, Tick,
         alerts::{Alerts, Condition, JobAlert, Route, Rules},
-        up_to,
     },
 };
 use tokio::time::sleep;
@@ -54,7 +53,9 @@ fn a_recovery_that_its_node_cannot_save_is_not_the_last_word() {
         let fails = |tick: &Tick| tick.planned_instant() != at(200);
         let _dead = Runs::default().start(job(&pager.node(site), "every 100s"), 2, fails);
 
+        // A cut alone may lose only the reply to the write.
         site.time.sleep_until(201_000).await;
+        site.state().nodes[0].writes_break_until = u64::MAX;
         site.state().nodes[0].cut_until = u64::MAX;
         until(site, 240).await;
         site.state().nodes[0].is_dead = true;
@@ -280,37 +281,17 @@ fn the_state_is_overdue_from_the_alert_about_a_hang() {
 }
 
 #[test]
-fn a_run_whose_start_is_unknown_does_not_hang_from_its_scheduled_time() {
-    run(async |site| {
-        let start =
-            |simba: &Simba| Runs::default().start(job(simba, "every 60s").missed(up_to(30)), 50, |_| false);
-        let first = start(&node(site));
-        until(site, 115).await;
-        first.stop().await;
-
-        until(site, 700).await;
-        let leader = node(site);
-        let _job = start(&leader);
-        until(site, 710).await;
-        site.state().nodes[1].failing_call = Some(("write", u64::MAX));
-
-        until(site, 790).await;
-        let found = node(site).inspect().schedule("payroll").await.unwrap().unwrap();
-        assert_eq!((found.history.runs[0].scheduled, found.history.runs[0].started), (at(180), None));
-        assert!(!found.status(at(790)).is_hung);
-    });
-}
-
-#[test]
-fn a_leader_that_cannot_write_the_history_still_reports_a_hang() {
+fn a_leader_that_cannot_record_a_hang_reports_the_store_until_it_can() {
     run(async |site| {
         let pager = Pager::default();
         let _job = Runs::default().start(job(&pager.node(site), "every 10s"), 200, |_| false);
-        until(site, 5).await;
-        site.state().nodes[0].failing_call = Some(("write", u64::MAX));
+        until(site, 15).await;
+        site.state().nodes[0].failing_call = Some(("write", 100_000));
 
-        until(site, 35).await;
-        assert_eq!(pager.kinds(), [Hung]);
+        until(site, 50).await;
+        assert_eq!(pager.kinds(), [StoreDown]);
+        until(site, 150).await;
+        assert_eq!(pager.kinds(), [StoreDown, Hung, StoreUp]);
     });
 }
 
@@ -389,29 +370,6 @@ fn a_run_that_a_deploy_has_interrupted_is_no_outage() {
 }
 
 #[test]
-fn a_manual_failure_does_not_mute_a_run_whose_inherited_retry_is_given_up() {
-    run(async |site| {
-        let pager = Pager::default();
-        let start = |simba: &Simba, takes| {
-            let schedule = job(simba, "every 100s at 10s").retries(1).retry_delay(ms(60_000));
-            Runs::default().start(schedule, takes, |tick| tick.planned_instant() < at(110))
-        };
-        let first = start(&node(site), 1);
-        until(site, 15).await;
-        first.stop().await;
-
-        // The manual run lasts until the next time has come, which leaves no room for the retry.
-        let simba = pager.node(site);
-        let _job = start(&simba, 95);
-        until(site, 20).await;
-        simba.trigger("payroll").unwrap().start(ms(20_000)).await.unwrap();
-
-        until(site, 250).await;
-        assert_eq!(pager.kinds(), [Failing, Failing, Recovered]);
-    });
-}
-
-#[test]
 fn a_manual_failure_does_not_repeat_one_that_was_cleared_or_repaired() {
     for is_repaired in [false, true] {
         run(async |site| {
@@ -433,4 +391,62 @@ fn a_manual_failure_does_not_repeat_one_that_was_cleared_or_repaired() {
             assert_eq!(pager.kinds(), [Failing, Recovered, Failing], "repaired: {is_repaired}");
         });
     }
+}
+
+#[test]
+fn a_route_that_works_hides_no_other_until_that_has_failed_for_an_hour() {
+    for (broken_for, expected) in [(600, &[Condition::Failing, Condition::Healthy][..]), (4_000, &[])] {
+        run(async |site| {
+            let simba = node(site);
+            let alerts = Alerts::new(Arc::new(site.time), *simba.timing());
+            alerts.connected(&simba);
+            let routes = ["mail", "pager"].map(|name| Route::new(name, (), ())).to_vec();
+            let watched = alerts.watch(&LeaseName::new("payroll").unwrap(), Rules::default(), routes);
+            let fails = |tick: &Tick| tick.planned_instant() == at(100);
+            let _job = Runs::default().start(job(&simba, "every 100s"), 1, fails);
+
+            let paged = Mutex::new(Vec::new());
+            let deliver = async |route: Route, alert: JobAlert| {
+                let is_repaired = site.time.elapsed() > broken_for * 1_000;
+                paged.lock().unwrap().extend((route.name == "pager" && is_repaired).then_some(alert));
+                route.name == "mail" || is_repaired
+            };
+            while site.time.elapsed() < broken_for * 2_000 {
+                sleep(alerts.time_until_check(&watched)).await;
+                alerts.check(&watched, &deliver).await;
+            }
+
+            assert_eq!(conditions(&paged.into_inner().unwrap()), expected);
+            assert!(!watched.has_undelivered_alerts());
+        });
+    }
+}
+
+#[test]
+fn a_host_that_has_disabled_a_job_reports_that_its_leader_has_died() {
+    run(async |site| {
+        let _dead = Runs::default().start(job(&node(site), "every 3600s at 100s"), 1, |_| false);
+        until(site, 10).await;
+        site.state().nodes[0].is_dead = true;
+
+        let rules = Rules { is_disabled: true, ..Rules::default() };
+        assert_eq!(conditions(&alerts(site, &node(site), rules, 200, true).await), [Condition::Overdue]);
+    });
+}
+
+#[test]
+fn a_run_that_has_alerted_before_its_restart_alerts_again_when_it_fails_for_good() {
+    run(async |site| {
+        let pager = Pager::default();
+        let simba = pager.node(site);
+        for second in [20, 40, 200] {
+            let leader =
+                Runs::default().start(job(&simba, "every 3600s at 10s").at_least_once(), 50, |_| true);
+            until(site, second).await;
+            leader.stop().await;
+        }
+
+        let subjects = Vec::from_iter(pager.0.lock().unwrap().iter().map(|alert| alert.subject.clone()));
+        assert_eq!(subjects, ["payroll was interrupted on n0", "payroll failed on n0"]);
+    });
 }

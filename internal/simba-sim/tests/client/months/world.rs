@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::service::{HOUR, JOB, Process, Service};
 use crate::{
     rng::Rng,
-    site::{LEASE, SimulatedSite, WALL, ms},
+    site::{LEASE, SimulatedSite, WALL, decode_job, ms},
 };
 
 /// Enough for a load, a handover and two runs.
@@ -123,12 +123,13 @@ impl World {
     /// The callback returns at once, so a sender that stays in the record has stopped.
     async fn has_stopped_sender(&self) -> bool {
         let name = LeaseName::new(JOB).unwrap();
-        let read =
-            async || self.operators[0].inspect().record(RecordKind::new("alert"), &name).await.unwrap();
+        let read = async || self.operators[0].inspect().record(RecordKind::new("job"), &name).await.unwrap();
 
         let before = read().await;
         sleep(ms(1_000)).await;
-        before == read().await && before.is_some_and(|record| record.text.contains(r#""sender":["#))
+        let has_sender =
+            |text: &str| decode_job(text).outbox.routes.values().any(|route| route.sender.is_some());
+        before == read().await && before.is_some_and(|record| has_sender(&record.text))
     }
 
     pub(super) async fn judge(&mut self, event: &str) {

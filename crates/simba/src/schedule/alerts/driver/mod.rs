@@ -1,41 +1,43 @@
 //! Reads and writes what the alerts need, and hands each alert to the caller for delivery on one route.
 
+mod delivery;
 mod jobs;
 mod node;
 mod sweep;
 
-pub use jobs::JobAlert;
+pub use delivery::JobAlert;
 pub use node::{JobBehind, NodeAlert};
 
 use std::{
     collections::BTreeMap,
-    sync::{
-        Arc, Mutex, OnceLock,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex, OnceLock, Weak},
+    time::Duration,
 };
 
-use simba_backend::{FencingToken, LeaseName, PlannedInstant, RecordKind};
-use simba_core::{Instant, SessionStatus, Timing, group::key_hash};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use simba_backend::{FencingToken, LeaseName, PlannedInstant};
+use simba_core::{Instant, SessionStatus, Timing};
+use tokio::sync::Semaphore;
 
 use super::{
-    job::{Action, CheckContext, CheckReason, Delivery, JobState},
-    outage::Outage,
-    record::AlertRecord,
+    job::JobState,
+    outage::{Access, Outage},
     route::Route,
     rules::Rules,
-    view::View,
+    view::{View, check_delay, with_alert},
 };
 use crate::{
     client::{Inspector, Simba},
     clock::{Clock, wall_time},
+    driver::Shared,
     error::Error,
     runtime::wait::lock,
-    schedule::{ScheduleRecord, job_status::earlier, started::StartedSchedule, stored::journal::Journal},
+    schedule::{
+        job_status::earlier,
+        record::{Job, JobEvent, JobRecord, Reply},
+        started::StartedSchedule,
+    },
 };
-
-const ALERT: RecordKind = RecordKind::new("alert");
+use node::Faults;
 
 /// How many jobs use the store at a time. Their reads share calls, and the driver lets claims go first.
 const CONCURRENT_JOBS: usize = 100;
@@ -51,16 +53,40 @@ pub struct WatchedJob {
     /// Held from a decision until its deliveries have ended, so that a summary and a check do not both send
     /// one alert.
     sending: tokio::sync::Mutex<()>,
-    /// Held during a change of the alert record. Routes report their results at any time.
-    updating: tokio::sync::Mutex<()>,
 }
 
 impl WatchedJob {
     /// Whether a route still lacks an alert, as far as this node knows.
     pub fn has_undelivered_alerts(&self) -> bool {
-        let state = lock(&self.state);
-        state.lacking_routes(&state.record).next().is_some()
+        lock(&self.state).lacking_routes().next().is_some()
     }
+
+    /// Logs why the job sends no alert now.
+    fn withhold(&self, time: PlannedInstant, why: &str) {
+        let scheduled_ms = time.as_millis();
+        tracing::debug!(name: "AlertWithheld", scheduled_ms, "no alert about \"{}\" now: {why}", self.name);
+    }
+}
+
+type Jobs = Mutex<BTreeMap<LeaseName, Arc<WatchedJob>>>;
+
+/// The jobs whose alerts a client delivers.
+#[derive(Default)]
+struct Connected(Mutex<Weak<Jobs>>);
+
+/// The names of a job's routes on this node. The leader records them, so that an alert waits for each even if
+/// the job recovers before any node has tried to deliver it.
+pub(in crate::schedule) fn routes_of(shared: &Shared, name: &LeaseName) -> Vec<String> {
+    let jobs = lock(&shared.extension::<Connected>().0).upgrade();
+    let job = jobs.and_then(|jobs| lock(&jobs).get(name).cloned());
+    job.map_or_default(|job| lock(&job.state).routes.iter().map(|route| route.name.to_owned()).collect())
+}
+
+/// Which kind of call has failed, and why.
+type Failed = (Access, Error);
+
+fn unreadable(error: Error) -> Failed {
+    (Access::Unreadable, error)
 }
 
 /// The alerts of one process.
@@ -68,16 +94,15 @@ impl WatchedJob {
 pub struct Alerts {
     clock: Arc<dyn Clock>,
     timing: Timing,
-    /// The client, and a random number for this process. Empty until the first session.
-    client: OnceLock<(Simba, u64)>,
-    jobs: Mutex<BTreeMap<LeaseName, Arc<WatchedJob>>>,
+    /// Empty until the first session.
+    client: OnceLock<Simba>,
+    jobs: Arc<Jobs>,
     /// A route that gets the node's alerts even if no job has it.
     pub(super) own_route: Option<Route>,
     outage: Mutex<Outage>,
     calls: Semaphore,
     checks: Semaphore,
-    /// Whether a job may be unreadable. It saves a look at each job in every second.
-    has_failed_reads: AtomicBool,
+    faults: Mutex<Faults>,
     /// When the last sweep began. Held during a sweep.
     swept_at: tokio::sync::Mutex<Option<Instant>>,
 }
@@ -90,20 +115,19 @@ impl Alerts {
             clock,
             timing,
             client: OnceLock::new(),
-            jobs: Mutex::default(),
+            jobs: Arc::default(),
             own_route: None,
             calls: Semaphore::new(CONCURRENT_JOBS),
             checks: Semaphore::new(CONCURRENT_CHECKS),
-            has_failed_reads: AtomicBool::new(false),
+            faults: Mutex::default(),
             swept_at: tokio::sync::Mutex::default(),
         }
     }
 
     /// Takes the client that runs the jobs. They get some time to catch up before their first checks.
     pub fn connected(&self, client: &Simba) {
-        // The nodes of a test may have one seed.
-        let process = || client.shared().random() ^ key_hash(client.node().as_str().as_bytes());
-        self.client.get_or_init(|| (client.clone(), process()));
+        self.client.get_or_init(|| client.clone());
+        *lock(&client.shared().extension::<Connected>().0) = Arc::downgrade(&self.jobs);
 
         for job in lock(&self.jobs).values() {
             lock(&job.state).checked_at = self.clock.now();
@@ -118,7 +142,6 @@ impl Alerts {
                 name: name.clone(),
                 state: Mutex::new(JobState::new(self.clock.now())),
                 sending: tokio::sync::Mutex::default(),
-                updating: tokio::sync::Mutex::default(),
             })
         });
 
@@ -153,146 +176,93 @@ impl Alerts {
     }
 
     fn client(&self) -> Option<&Simba> {
-        self.client.get().map(|(client, _)| client)
+        self.client.get()
     }
 
     fn wall(&self) -> PlannedInstant {
         wall_time(&*self.clock)
     }
 
-    fn moment(&self, occasion: CheckReason) -> CheckContext {
-        let now = self.clock.now();
-        let wall = self.wall();
-        CheckContext {
-            occasion,
-            outage_began: lock(&self.outage).age(now).map(|age| earlier(wall, age)),
-            process: self.client.get().map_or(0, |(_, process)| *process),
-            now,
-            wall,
-        }
+    /// When the outage began whose summary is to come.
+    fn outage_began(&self) -> Option<PlannedInstant> {
+        lock(&self.outage).age(self.clock.now()).map(|age| earlier(self.wall(), age))
     }
 
-    fn started(&self, job: &WatchedJob) -> Option<Arc<StartedSchedule>> {
-        StartedSchedule::find(self.client()?.shared(), &job.name)
-    }
-
+    /// This node's term.
     fn term(&self, job: &WatchedJob) -> Option<FencingToken> {
-        Some(self.started(job)?.context.contender.get()?.leadership().term()?.token())
+        let started = StartedSchedule::find(self.client()?.shared(), &job.name)?;
+        Some(started.context.contender.get()?.leadership().term()?.token())
     }
 
-    /// `wall` is from before the read, so that a slow reply makes no job look overdue.
-    fn view<'a>(&self, job: &WatchedJob, found: &'a ScheduleRecord, wall: PlannedInstant) -> View<'a> {
-        View::of_store(found, self.timing.renew(), self.term(job).is_some(), wall)
+    fn leads(&self, job: &WatchedJob, record: &Job) -> bool {
+        self.term(job) == Some(record.token)
+    }
+
+    /// The copy that this node's schedule keeps.
+    fn own_copy(&self, job: &WatchedJob) -> Option<JobRecord> {
+        JobRecord::find(self.client()?.shared(), &job.name)
+    }
+
+    /// Takes a record that this node has read or written, and plans the next check.
+    fn saw(&self, job: &WatchedJob, record: &Job) {
+        let leads = self.leads(job, record);
+        let now = self.clock.now();
+
+        let mut state = lock(&job.state);
+        let elapsed = now.saturating_since(state.checked_at);
+        state.check_delay = check_delay(record, state.rules, leads, self.wall(), elapsed);
+        state.saw(&record.outbox, now);
+    }
+
+    /// Takes the time at which a check began.
+    fn checked(job: &WatchedJob, at: Instant, next_after: Duration) {
+        let mut state = lock(&job.state);
+        state.checked_at = at;
+        state.check_delay = next_after;
     }
 }
 
 /// The calls to the store.
 impl Alerts {
-    /// Routine checks wait here, so that only a few are ahead of an outcome, a delivery or a summary.
-    async fn give_way(&self, occasion: CheckReason) -> Option<SemaphorePermit<'_>> {
-        if occasion == CheckReason::Timer { self.checks.acquire().await.ok() } else { None }
+    /// `None` if no node has written or converted the record yet.
+    async fn read(&self, store: &Inspector, job: &WatchedJob) -> Result<Option<Arc<Job>>, Failed> {
+        let found = store.job_record(&job.name).await.map_err(unreadable)?;
+        let record = found.readable().map_err(unreadable)?.filter(|record| !record.is_converting);
+        Ok(record.inspect(|record| self.saw(job, record)).cloned())
     }
 
-    /// Returns the alerts that this node must send now, and why it could not record that.
-    async fn take_undelivered(
-        &self,
+    async fn view(
+        store: &Inspector,
         job: &WatchedJob,
-        view: Option<&View<'_>>,
-        occasion: CheckReason,
-    ) -> (Vec<Delivery>, Option<String>) {
-        let _turn = self.give_way(occasion).await;
-
-        let mut action = Action::Idle;
-        let decide = |state: &JobState, record: &mut AlertRecord, is_fresh| {
-            action = state.decide(record, is_fresh, view, self.moment(occasion));
-        };
-        let store_error = self.update(job, decide).await;
-        if action == Action::AwaitSummary {
-            lock(&self.outage).want_summary(self.clock.now());
-        }
-
-        let mut state = lock(&job.state);
-        state.decided(action);
-        (state.deliveries(&state.record, action, self.clock.now()), store_error)
+        record: &Arc<Job>,
+        at: PlannedInstant,
+    ) -> Result<View, Failed> {
+        let lease = store.who(job.name.as_str()).await.map_err(unreadable)?;
+        Ok(View::new(Arc::clone(record), lease, at))
     }
 
-    /// Records the result of a delivery. Once this process `is_done`, a node whose routes work can take over.
-    async fn sent(&self, job: &WatchedJob, is_done: bool, note: impl Fn(&mut AlertRecord)) {
-        let CheckContext { process, wall, .. } = self.moment(CheckReason::Outcome);
-        let change = |_: &JobState, record: &mut AlertRecord, _| {
-            note(record);
-            if record.sender.is_some_and(|(sender, _)| sender == process) {
-                record.sender = (!is_done).then_some((process, wall));
-            }
-        };
-        self.update(job, change).await;
-    }
-
-    /// Changes the alert record with compare-and-set, or else only this node's copy. `change` is told whether
-    /// the store was read. Returns the store's error.
-    async fn update(
+    /// Writes the event that `event` returns for the stored record.
+    async fn send(
         &self,
+        store: &Inspector,
         job: &WatchedJob,
-        mut change: impl FnMut(&JobState, &mut AlertRecord, bool),
-    ) -> Option<String> {
-        let _updating = job.updating.lock().await;
-        let _turn = self.calls.acquire().await;
-        let mut changed_from = |stored: Option<&AlertRecord>| {
-            let state = lock(&job.state);
-            let mut record = state.current(stored);
-            change(&state, &mut record, stored.is_some());
-            record
-        };
-
-        let mut stored = None;
-        let mut changed = None;
-        let mut result = None;
-        if let Some(store) = self.store() {
-            let update = store.update_record(ALERT, &job.name, None, |found| {
-                let stored = stored.insert(AlertRecord::parse(found, &lock(&job.state).routes));
-                let record = changed.insert(changed_from(Some(stored)));
-                if record == stored { None } else { record.to_text() }
-            });
-            result = Some(update.await);
-        }
-
-        let record = changed.unwrap_or_else(|| changed_from(None));
-        lock(&job.state).set_record(record, stored, matches!(result, Some(Ok(_))), self.clock.now());
-        match result {
-            Some(Err(Error::Store(failure))) => Some(failure.to_string()),
-            _ => None,
-        }
+        is_repeated: bool,
+        event: impl FnMut(&Job) -> Option<JobEvent>,
+    ) -> Result<(Option<Arc<Job>>, Reply), Failed> {
+        let sent = store.send_event(&job.name, is_repeated, event).await;
+        let sent = sent.map_err(|error| (Access::Unwritable, error))?;
+        Ok((sent.job.inspect(|record| self.saw(job, record)), sent.reply))
     }
 
-    async fn read(&self, job: &WatchedJob) -> Option<ScheduleRecord> {
-        let _turn = self.calls.acquire().await;
-
-        let read = self.store()?.schedule(job.name.as_str()).await;
-
-        let mut state = lock(&job.state);
-        let since = state.unreadable.as_ref().map_or(self.clock.now(), |(since, _)| *since);
-        state.unreadable = read.as_ref().err().map(|error| (since, error.to_string()));
-        self.has_failed_reads.fetch_or(read.is_err(), Ordering::SeqCst);
-        drop(state);
-
-        read.ok()?.map(|found| self.with_unsaved_runs(found))
+    /// Writes an event only if it adds an alert, by the clock `at` an earlier moment. Returns the record.
+    async fn add_alert(
+        &self,
+        store: &Inspector,
+        job: &WatchedJob,
+        at: PlannedInstant,
+        event: &JobEvent,
+    ) -> Result<Option<Arc<Job>>, Failed> {
+        let if_it_adds = |stored: &Job| with_alert(stored, at, event).map(|_| event.clone());
+        Ok(self.send(store, job, false, if_it_adds).await?.0)
     }
-
-    /// Adds what this node has not written to the history yet, such as a run that an outage has interrupted.
-    fn with_unsaved_runs(&self, mut found: ScheduleRecord) -> ScheduleRecord {
-        if let Some(client) = self.client() {
-            Journal::of(client.shared(), &found.name).add_unsaved_runs(&mut found.history);
-        }
-        found
-    }
-}
-
-/// Forgets the alerts about a retired job, so that a new job of that name reports its first failure.
-pub(in crate::schedule) async fn forget(store: &Inspector, name: &LeaseName) -> Result<(), Error> {
-    // A node may still be reporting the last run, and would take it for news beside an empty record.
-    let last_token = store.who(name.as_str()).await?.map_or(FencingToken::FIRST, |lease| lease.token);
-
-    // Even without a record: a node may have a copy that it could not save, which this one must overrule.
-    let text = AlertRecord::retired_after(last_token).to_text();
-    store.update_record(ALERT, name, None, |_| text.clone()).await.map(drop)
 }

@@ -1,30 +1,31 @@
 //! The alerts about a whole node.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::{FutureExt, StreamExt, future::join_all, stream};
 use simba_backend::{LeaseName, PlannedInstant};
-use simba_core::SessionStatus;
+use simba_core::{Instant, SessionStatus};
 
-use super::{Alerts, WatchedJob};
+use super::{Alerts, WatchedJob, delivery::Delivery};
 use crate::{
     runtime::wait::lock,
     schedule::{
         alerts::{
             advice::Advice,
-            job::{CheckReason, Delivery},
-            outage::{Access, UNREADABLE_AFTER, Undelivered},
-            record::AlertRecord,
+            change::Change,
+            job::{Fault, undelivered},
+            outage::{Access, FAULT_AFTER, Undelivered},
             route::{Route, node_routes},
-            view::View,
+            view::{has_lost_run_since, with_alert},
         },
         job_status::{GRACE, earlier},
+        record::{Found, JOB, Job, JobEvent},
+        started::StartedSchedule,
     },
 };
+
+/// How often all jobs are searched for a fault. That needs no call.
+const FAULT_SEARCH: Duration = Duration::from_secs(3);
 
 /// How many jobs one summary names. A webhook may post only its subject, so all must fit there.
 const JOBS_PER_SUMMARY: usize = 10;
@@ -42,6 +43,13 @@ pub enum NodeAlert {
     Unreachable(PlannedInstant),
     /// Its session works, but it cannot read the state of some jobs.
     Unreadable {
+        /// Those among them that have the route.
+        jobs: Vec<LeaseName>,
+        /// One of the errors.
+        cause: String,
+    },
+    /// Its session works, but it cannot write the records of some jobs, which therefore do not run here.
+    Unwritable {
         /// Those among them that have the route.
         jobs: Vec<LeaseName>,
         /// One of the errors.
@@ -68,6 +76,15 @@ pub struct JobBehind {
     pub advice: Advice,
 }
 
+/// The jobs whose records have been unreadable or unwritable for a while.
+#[derive(Debug, Default)]
+pub(super) struct Faults {
+    lasting: BTreeMap<LeaseName, Fault>,
+    searched_at: Option<Instant>,
+    /// The last time without a session. The outage explains the calls that have failed until then.
+    down_at: Option<Instant>,
+}
+
 impl Alerts {
     /// Follows the session without a call to the store. Call it about once a second. `cannot_connect` counts
     /// until there is a client.
@@ -76,21 +93,22 @@ impl Alerts {
             matches!(client.status(), SessionStatus::Opening | SessionStatus::Suspended)
         });
 
-        let access = if is_down {
-            // The outage explains the reads that have failed just now.
-            let now = self.clock.now();
-            for job in lock(&self.jobs).values() {
-                lock(&job.state)
-                    .unreadable
-                    .take_if(|(since, _)| now.saturating_since(*since) < UNREADABLE_AFTER);
-            }
-            Access::Unreachable
-        } else if self.unreadable_jobs().is_empty() {
-            Access::Works
-        } else {
-            Access::Unreadable
-        };
-        lock(&self.outage).observe(access, self.clock.now());
+        let now = self.clock.now();
+        let mut faults = lock(&self.faults);
+        if is_down {
+            faults.down_at = Some(now);
+        } else if faults.searched_at.is_none_or(|at| now.saturating_since(at) >= FAULT_SEARCH) {
+            let mut all = self.all_faults();
+            all.retain(|name, fault| {
+                let since = faults.down_at.map_or(fault.since, |down_at| down_at.max(fault.since));
+                faults.lasting.contains_key(name) || now.saturating_since(since) >= FAULT_AFTER
+            });
+            faults.lasting = all;
+            faults.searched_at = Some(now);
+        }
+
+        let with_session = faults.lasting.values().next().map_or(Access::Works, |fault| fault.access);
+        lock(&self.outage).observe(if is_down { Access::Unreachable } else { with_session }, now);
     }
 
     /// Takes over an outage whose beginning an earlier process has reported this long ago. Call it once there
@@ -99,20 +117,27 @@ impl Alerts {
         lock(&self.outage).inherit(lasted, self.clock.now());
     }
 
-    fn unreadable_jobs(&self) -> Vec<(LeaseName, String)> {
-        let has_failed_reads = self.has_failed_reads.swap(false, Ordering::SeqCst);
-        if !has_failed_reads {
-            return Vec::new();
+    /// The faults of the schedules, and of the checks.
+    fn all_faults(&self) -> BTreeMap<LeaseName, Fault> {
+        let mut faults = BTreeMap::new();
+        for started in self.client().map_or_default(|client| StartedSchedule::all(client.shared())) {
+            let record = &started.context.record;
+            if let Some((since, error)) = record.write_failure() {
+                let fault = Fault { since, access: Access::Unwritable, cause: error.to_string() };
+                faults.insert(record.name().clone(), fault);
+            }
         }
 
-        let now = self.clock.now();
-        let unreadable = |job: &Arc<WatchedJob>| {
+        for (name, job) in lock(&self.jobs).iter() {
             let state = lock(&job.state);
-            let (since, why) = state.unreadable.clone().filter(|_| !state.rules.is_disabled)?;
-            self.has_failed_reads.store(true, Ordering::SeqCst);
-            (now.saturating_since(since) >= UNREADABLE_AFTER).then(|| (job.name.clone(), why))
-        };
-        lock(&self.jobs).values().filter_map(unreadable).collect()
+            if let Some(fault) = state.fault.clone().filter(|_| !state.rules.is_disabled) {
+                // A write begins with a read, so a failed read is the better explanation.
+                let since =
+                    faults.get(name).map_or(fault.since, |other: &Fault| other.since.min(fault.since));
+                faults.insert(name.clone(), Fault { since, ..fault });
+            }
+        }
+        faults
     }
 
     fn routes(&self) -> Routes {
@@ -159,16 +184,17 @@ impl Alerts {
             }
         }
 
-        let unreadable = self.unreadable_jobs();
+        let faults = lock(&self.faults).lasting.clone();
+        let cause = || faults.values().next().map_or("unknown", |fault| &fault.cause).to_owned();
+        let faulty =
+            |jobs: &[LeaseName]| jobs.iter().filter(|name| faults.contains_key(*name)).cloned().collect();
         let alert_for = |jobs: &[LeaseName]| match undelivered {
-            Undelivered::Beginning(Access::Unreadable) => NodeAlert::Unreadable {
-                jobs: unreadable
-                    .iter()
-                    .map(|(name, _)| name.clone())
-                    .filter(|name| jobs.binary_search(name).is_ok())
-                    .collect(),
-                cause: unreadable.first().map_or("unknown", |(_, why)| why).to_owned(),
-            },
+            Undelivered::Beginning(Access::Unreadable) => {
+                NodeAlert::Unreadable { jobs: faulty(jobs), cause: cause() }
+            }
+            Undelivered::Beginning(Access::Unwritable) => {
+                NodeAlert::Unwritable { jobs: faulty(jobs), cause: cause() }
+            }
             Undelivered::Beginning(_) => NodeAlert::Unreachable(earlier(self.wall(), lasted)),
             Undelivered::Summary { .. } | Undelivered::Repetition => {
                 NodeAlert::Summary { lasted, jobs: affected.as_ref().map(|_| Vec::new()) }
@@ -188,21 +214,28 @@ impl Alerts {
 
     /// The jobs that a summary may have to name. Those with the same routes are together, to share one.
     async fn affected_jobs(&self, routes: &Routes, was_reported: bool) -> Option<Vec<Arc<WatchedJob>>> {
-        let moment = self.moment(CheckReason::Timer);
-        let began = moment.outage_began?;
+        let began = self.outage_began()?;
+        let wall = self.wall();
 
         let mut affected = Vec::new();
-        for found in self.store()?.schedules("").await.ok()? {
-            let Some(job) = lock(&self.jobs).get(&found.name).cloned() else { continue };
-            let found = self.with_unsaved_runs(found);
-            let view = self.view(&job, &found, moment.wall);
+        for stored in self.store()?.records(JOB, "").await.ok()? {
+            let Some(job) = lock(&self.jobs).get(&stored.name).cloned() else { continue };
+            let Found::Job(record) = Found::of(Some(&stored)) else { continue };
 
-            let state = lock(&job.state);
-            let is_served = state.node_routes().iter().any(|route| routes.contains_key(route));
-            let has_news =
-                || state.likely_change(&view, self.summary_grace(&view, was_reported), moment.now).is_some();
-            if is_served && (view.has_lost_run_since(began, state.rules) || has_news()) {
-                affected.push((state.routes.clone(), Arc::clone(&job)));
+            let own_routes = lock(&job.state).node_routes().to_vec();
+            let ended = Some(record.token).filter(|_| !self.leads(&job, &record));
+            let is_affected = || {
+                has_lost_run_since(&record, began)
+                    || own_routes.iter().any(|route| is_for_summary(&record, *route, began))
+                    || with_alert(
+                        &record,
+                        wall,
+                        &JobEvent::Behind { ended, grace: self.summary_grace(was_reported) },
+                    )
+                    .is_some()
+            };
+            if own_routes.iter().any(|route| routes.contains_key(route)) && is_affected() {
+                affected.push((own_routes, job));
             }
         }
 
@@ -223,19 +256,22 @@ impl Alerts {
         let mut named: BTreeMap<Route, Vec<JobBehind>> = BTreeMap::new();
         let mut covered = Vec::new();
 
+        let is_usable = |route: &Route| routes.contains_key(route) && results.get(route) != Some(&false);
+        let usable_routes =
+            |job: &WatchedJob| Vec::from_iter(lock(&job.state).routes.iter().copied().filter(is_usable));
+
         // The jobs are read together, or the first would have finished by the time that the summary is sent.
-        let sending = join_all(jobs.iter().map(|job| job.sending.lock())).await;
-        let lines = join_all(jobs.iter().map(|job| self.take_for_summary(job, was_reported))).await;
+        let _sending = join_all(jobs.iter().map(|job| job.sending.lock())).await;
+        let lines =
+            join_all(jobs.iter().map(|job| self.take_for_summary(job, usable_routes(job), was_reported)))
+                .await;
 
-        for ((job, sending), line) in jobs.iter().zip(sending).zip(lines) {
+        for (job, line) in jobs.iter().zip(lines) {
             let Some((behind, deliveries)) = line else { continue };
-
-            let is_usable = |route: &&Route| routes.contains_key(route) && results.get(route) != Some(&false);
-            let taken: Vec<_> = lock(&job.state).routes.iter().filter(is_usable).copied().collect();
-            for route in &taken {
-                named.entry(*route).or_default().push(behind.clone());
+            for route in usable_routes(job) {
+                named.entry(route).or_default().push(behind.clone());
             }
-            covered.push((job, deliveries, taken, sending));
+            covered.push((job, deliveries));
         }
 
         let lasted = lock(&self.outage).lasted();
@@ -243,57 +279,62 @@ impl Alerts {
             named.into_iter().map(|(route, jobs)| (route, NodeAlert::Summary { lasted, jobs: Some(jobs) }));
         results.extend(send(summaries.collect()).await);
 
-        for (job, deliveries, taken, _sending) in covered {
-            let note = |record: &mut AlertRecord| {
-                for (route, changes) in &deliveries {
-                    if taken.contains(route) && results[route] {
-                        record.deliveries.delivered(*route, changes);
-                    } else {
-                        record.deliveries.open(*route);
-                    }
-                }
-            };
-            if !deliveries.is_empty() {
-                self.sent(job, true, note).await;
+        let results = &*results;
+        let record_results = async |(job, deliveries): (&Arc<WatchedJob>, Vec<Delivery>)| {
+            for delivery in deliveries {
+                // A route that has heard of an earlier problem still gets the recovery.
+                let replaced = delivery.changes.len() - usize::from(delivery.ends_with_recovery());
+                let is_delivered = results.get(&delivery.route) == Some(&true);
+                self.release(job, delivery.receipt(is_delivered.then_some(replaced))).await;
             }
+        };
+        let mut receipts = Vec::new();
+        for job in covered {
+            receipts.push(record_results(job));
         }
+        join_all(receipts).await;
     }
 
-    /// Returns a job's line in the summary, and the alert that it replaces on each route.
+    /// Returns a job's line in the summary, and the alerts that it replaces on these routes.
     async fn take_for_summary(
         &self,
         job: &WatchedJob,
+        mut routes: Vec<Route>,
         was_reported: bool,
     ) -> Option<(JobBehind, Vec<Delivery>)> {
-        let moment = self.moment(CheckReason::Timer);
-        let found = self.read(job).await?;
-        let view = self.view(job, &found, moment.wall);
+        let store = self.store()?;
+        let began = self.outage_began()?;
+        let wall = self.wall();
+        let record = self.read(&store, job).await.ok()??;
+        let mut view = Self::view(&store, job, &record, wall).await.ok()?;
 
-        // An earlier failure that a route still lacks keeps its own alert.
-        let reason = CheckReason::Summary(self.summary_grace(&view, was_reported));
-        let (mut deliveries, _) = self.take_undelivered(job, Some(&view), reason).await;
-        for (_, changes) in &mut deliveries {
-            changes.drain(..changes.len() - 1);
+        let behind = JobEvent::Behind { ended: view.ended, grace: self.summary_grace(was_reported) };
+        let follows_outage = |next: Job| routes.iter().any(|route| is_for_summary(&next, *route, began));
+        if with_alert(&record, wall, &behind).is_some_and(follows_outage) {
+            view.job = self.add_alert(&store, job, wall, &behind).await.ok()??;
         }
 
-        let change = deliveries.first().map(|(_, changes)| &changes[0]);
-        let rules = lock(&job.state).rules;
-        let has_lost_run =
-            change.and_then(|change| change.run.as_ref()).is_some_and(|run| !view.restarts(run, rules))
-                || moment.outage_began.is_some_and(|began| view.has_lost_run_since(began, rules));
-        if change.is_none() && !has_lost_run {
-            return None;
-        }
+        routes.retain(|route| is_for_summary(&view.job, *route, began));
+        let deliveries = self.take(&store, job, &routes, true).await.0;
 
-        let behind =
-            JobBehind { name: job.name.clone(), has_lost_run, advice: self.advice(job, &view, change) };
-        Some((behind, deliveries))
+        let change =
+            deliveries.iter().flat_map(|delivery| &delivery.changes).rfind(|change| change.is_problem());
+        let has_lost_run = change.is_some_and(Change::is_lost) || has_lost_run_since(&view.job, began);
+        let line = JobBehind { name: job.name.clone(), has_lost_run, advice: Advice::of(&view, change) };
+        (has_lost_run || !deliveries.is_empty()).then_some((line, deliveries))
     }
 
     /// How late a job may be at the end of an outage, before the summary names it.
-    fn summary_grace(&self, view: &View<'_>, was_reported: bool) -> Duration {
+    fn summary_grace(&self, was_reported: bool) -> Duration {
         // After an outage that nobody has heard of, a job is news only if it would alert by itself.
-        let usual = if was_reported { self.timing.renew() } else { GRACE };
-        if view.missed_times().is_some() { Duration::ZERO } else { usual }
+        if was_reported { self.timing.renew() } else { GRACE }
     }
+}
+
+/// Whether the outage that `began` then explains all problems that a route lacks. If it also lacks an
+/// earlier failure, it gets the job's own alerts.
+pub(super) fn is_for_summary(record: &Job, route: Route, began: PlannedInstant) -> bool {
+    let changes = undelivered(&record.outbox, route).map(|alert| Change::of(record, alert));
+    let mut problems = changes.filter(Change::is_problem).peekable();
+    problems.peek().is_some() && problems.all(|problem| problem.may_follow_outage(began))
 }

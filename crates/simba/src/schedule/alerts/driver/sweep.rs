@@ -1,31 +1,25 @@
-//! A check costs eight calls, and nearly always finds nothing. A sweep finds that for a whole batch of jobs
-//! with four. It sends nothing: a job with any news keeps its own check.
+//! A routine check nearly always finds nothing. A sweep finds that for a whole batch of jobs with one call.
+//! It writes and sends nothing: a job with any news keeps its own check.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
-use futures_util::future::join_all;
-use simba_backend::{FencingToken, InspectQuery, LeaseName, LeaseRecord, Record};
+use simba_backend::{InspectQuery, LeaseName, LeaseRecord};
 
-use super::{ALERT, Alerts, WatchedJob};
+use super::{Alerts, WatchedJob, jobs::delay_without_record};
 use crate::{
     client::Inspector,
-    driver::RECORD_PAGE,
     error::Error,
     runtime::wait::lock,
     schedule::{
-        ScheduleRecord,
-        alerts::{
-            job::{CHECK_INTERVAL, CheckContext, CheckReason},
-            record::AlertRecord,
-        },
-        throttle,
+        alerts::view::{CHECK_INTERVAL, is_suspect},
+        record::{Found, JOB},
     },
 };
 
-/// A listing also has the leases for a job's requests, and those that mark other expressions and definitions.
+/// A listing also has the leases that mark other expressions and definitions.
 const LEASES_PER_JOB: usize = 4;
 
 impl Alerts {
@@ -37,19 +31,10 @@ impl Alerts {
             return;
         }
         let Some(store) = self.store().filter(|store| store.record_batch() > 1) else { return };
-
-        // A sweep covers no job whose new leader has yet to record its plan.
-        if let Some(client) = self.client() {
-            drop(throttle::turn_within(client.shared(), CHECK_INTERVAL).await);
-        }
         *swept_at = Some(self.clock.now());
 
         let mut jobs: Vec<_> = lock(&self.jobs).values().cloned().collect();
         jobs.retain(|job| self.time_until_check(job) < CHECK_INTERVAL && lock(&job.state).is_quiet());
-
-        // The leader and a standby that begin the same new records together would each try every write.
-        let (mut jobs, others): (Vec<_>, Vec<_>) = jobs.into_iter().partition(|job| self.term(job).is_some());
-        jobs.extend(others.into_iter().rev());
 
         for batch in jobs.chunks(store.record_batch()) {
             // The checks of the jobs report the failure.
@@ -57,105 +42,58 @@ impl Alerts {
         }
     }
 
-    /// A sweep in the middle of a handover misses the jobs whose terms or plans come a moment later. If that
-    /// can be many, each waits for one more sweep before it takes a check of its own.
-    pub(super) fn leave_to_next_sweep(&self, job: &WatchedJob) {
-        let has_many_jobs = lock(&self.jobs).len() > RECORD_PAGE as usize;
-        let can_sweep = self.store().is_some_and(|store| store.record_batch() > 1);
-        let term = self.term(job);
-
-        let mut state = lock(&job.state);
-        if has_many_jobs && can_sweep && state.is_new_term(term) {
-            state.put_off_until.get_or_insert(self.clock.now().saturating_add(CHECK_INTERVAL / 2));
-        }
-    }
-
     async fn sweep_batch(&self, store: &Inspector, jobs: &[Arc<WatchedJob>]) -> Result<(), Error> {
-        let moment = self.moment(CheckReason::Timer);
-        let terms: BTreeMap<_, _> =
-            jobs.iter().filter_map(|job| Some((job.name.clone(), self.leader(job)?))).collect();
+        let began = self.clock.now();
+        let wall = self.wall();
+        let names: Vec<_> = jobs.iter().map(|job| job.name.clone()).collect();
+        let stored = store.records_of(JOB, &names).await?;
 
-        let jobs: BTreeMap<_, _> = jobs.iter().map(|job| (&job.name, job)).collect();
-        let mut idle = store.idle_schedules(&terms).await?;
-
-        // The wait that a dead leader has recorded would excuse a late run for an hour.
-        let is_in_doubt = |found: &&ScheduleRecord| {
-            found.history.waiting().is_some() && self.term(jobs[&found.name]) != found.token
-        };
-        let in_doubt: BTreeSet<_> = idle.iter().filter(is_in_doubt).map(|found| found.name.clone()).collect();
-        let held = held_terms(store, in_doubt.clone()).await?;
-        idle.retain(|found| !in_doubt.contains(&found.name) || held.get(&found.name) == found.token.as_ref());
-
-        let names: Vec<_> = idle.iter().map(|found| found.name.clone()).collect();
-        let records = store.records_of(ALERT, &names).await?;
-
-        let mut sweeps = Vec::new();
-        for found in idle {
-            let job = jobs[&found.name];
-            sweeps.push(self.sweep_job(store, job, found, records.get(&job.name), terms[&job.name], moment));
+        // Each with its record, and whether it is only quiet while it has a leader.
+        let mut quiet = Vec::new();
+        for job in jobs {
+            let rules = lock(&job.state).rules;
+            match Found::of(stored.get(&job.name)) {
+                Found::Missing => quiet.push((job, None, true)),
+                Found::Job(record) if !record.is_converting && !is_suspect(&record, rules, wall, None) => {
+                    let is_in_doubt =
+                        is_suspect(&record, rules, wall, Some(record.token)) && !self.leads(job, &record);
+                    quiet.push((job, Some(record), is_in_doubt));
+                }
+                _ => {}
+            }
         }
 
-        // At once, so that the reads before the first writes share a call.
-        join_all(sweeps).await.into_iter().collect()
-    }
+        let in_doubt = quiet.iter().filter(|(_, _, is_in_doubt)| *is_in_doubt);
+        let leases = held_leases(store, in_doubt.map(|(job, ..)| job.name.clone()).collect()).await?;
 
-    /// `found` and the `stored` alert record were read after `moment`, when the term `leader` had the job.
-    async fn sweep_job(
-        &self,
-        store: &Inspector,
-        job: &WatchedJob,
-        found: ScheduleRecord,
-        stored: Option<&Record>,
-        leader: FencingToken,
-        moment: CheckContext,
-    ) -> Result<(), Error> {
-        let found = self.with_unsaved_runs(found);
-        let view = self.view(job, &found, moment.wall);
-        let routes = lock(&job.state).routes.clone();
+        for (job, record, is_in_doubt) in quiet {
+            // A job that is sending has a newer record.
+            let Ok(_sending) = job.sending.try_lock() else { continue };
+            let lease = leases.get(&job.name);
 
-        let mut record = AlertRecord::parse(stored, &routes);
-        if !record.has_begun() {
-            let begin = |stored: Option<&Record>| {
-                record = AlertRecord::parse(stored, &routes);
-                let is_new = !record.has_begun();
-                lock(&job.state).begin(&mut record, &view, moment.now);
-                if is_new { record.to_text() } else { None }
-            };
-            store.update_record(ALERT, &job.name, None, begin).await?;
-        }
-
-        // A job that is sending has a newer record.
-        let Ok(_sending) = job.sending.try_lock() else { return Ok(()) };
-
-        // A term that has begun since the read needs its own check.
-        let own_term = self.term(job).filter(|own| *own == leader);
-        let mut state = lock(&job.state);
-        if state.has_no_news(&record, &view, moment) {
-            state.set_record(record, None, true, moment.now);
-            state.checked(Some(&view), own_term, moment.now);
-        } else {
-            // News does not wait for another sweep.
-            state.put_off_until = Some(moment.now);
+            match record {
+                Some(record) if !is_in_doubt || lease.is_some_and(|lease| lease.token == record.token) => {
+                    lock(&job.state).saw(&record.outbox, self.clock.now());
+                    if !job.has_undelivered_alerts() {
+                        Self::checked(job, began, CHECK_INTERVAL);
+                        self.saw(job, &record);
+                    }
+                }
+                None if let Some(leader) = lease.and_then(|lease| lease.held.as_ref()) => {
+                    Self::checked(job, began, delay_without_record(leader));
+                }
+                _ => {}
+            }
         }
         Ok(())
     }
-
-    /// This node's term, or else the latest that an attempt or a check has found. A disabled job and a
-    /// drained node make no attempts.
-    fn leader(&self, job: &WatchedJob) -> Option<FencingToken> {
-        let checked = lock(&job.state).leader;
-        let Some(started) = self.started(job) else { return checked };
-
-        let holder = started.context.contender.get()?.holder().borrow().token;
-        self.term(job).or(holder.max(checked))
-    }
 }
 
-/// The terms that hold these leases, and some others. Neighbours share a call.
-async fn held_terms(
+/// Those of these leases that are held, and some others. Neighbours share a call.
+async fn held_leases(
     store: &Inspector,
     mut names: BTreeSet<LeaseName>,
-) -> Result<BTreeMap<LeaseName, FencingToken>, Error> {
+) -> Result<BTreeMap<LeaseName, LeaseRecord>, Error> {
     let mut leases: Vec<LeaseRecord> = Vec::new();
 
     while let Some(first) = names.pop_first() {
@@ -173,5 +111,5 @@ async fn held_terms(
     }
 
     let held = leases.into_iter().filter(|lease| lease.held.is_some());
-    Ok(held.map(|lease| (lease.name, lease.token)).collect())
+    Ok(held.map(|lease| (lease.name.clone(), lease)).collect())
 }

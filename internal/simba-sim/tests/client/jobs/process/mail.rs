@@ -100,7 +100,6 @@ impl Place {
             Condition::Hung => "hung",
         };
         let run = change.run.as_ref().map(|run| (run.token.get(), run.scheduled.as_millis()));
-        let started = change.run.as_ref().and_then(|run| run.started).map(|time| time.as_millis());
 
         let seen = Alert {
             recipient,
@@ -108,7 +107,7 @@ impl Place {
             is_manual: change.run.as_ref().is_some_and(|run| run.manual),
             is_mild: kind == "failing" && !change.is_final_failure,
             since: (kind == "overdue").then(|| change.since.as_millis()),
-            identity: Some(format!("{kind} {run:?} {started:?} {}", change.covers.as_millis())),
+            identity: Some(format!("{kind} {}", change.number)),
             ..Alert::default()
         };
         self.record_alert(index, kind, &alert.advice, seen);
@@ -148,6 +147,7 @@ impl Place {
         let (event, named, since) = match alert {
             NodeAlert::Unreachable(_) => ("unreachable", Vec::new(), None),
             NodeAlert::Unreadable { .. } => ("unreadable", Vec::new(), None),
+            NodeAlert::Unwritable { .. } => ("unwritable", Vec::new(), None),
             NodeAlert::Summary { jobs, lasted } => {
                 let since = self.scene.now() - u64::try_from(lasted.as_millis()).unwrap();
                 ("summary", jobs.iter().flatten().collect(), Some(since))
