@@ -5,10 +5,13 @@ use alloc::{collections::BTreeMap, string::ToString, vec::Vec};
 use simba_backend::{FencingToken, PlannedInstant};
 
 use super::{
-    Debt, Entry, Job, Kind, Run, Span, Spans,
+    Debt, Entry, Job, Kind, Log, Run, Span, Spans,
     time::{ALWAYS, NEVER},
 };
-use crate::schedule::{self, Expression, History, OwedList, OwedTime, RecordedPlan, RunOutcome};
+use crate::schedule::{
+    self, Expression, History, LastRun, OwedList, OwedTime, PendingRetry, RecordedPlan, RunEnd, RunKind,
+    RunOutcome,
+};
 
 /// The most times that a list has of one due span, of one owed span, and of all owed spans.
 const DUE_PER_SPAN: usize = 1_000;
@@ -38,6 +41,8 @@ impl<E: Expression> Job<E> {
         // The time of an `after` run is only known once a leader has entered it.
         if !job.plan.is_after_job() {
             let arrived = job.advance(now);
+            // Only the leader's clock says that runs are held up.
+            job.health.held_since = job.health.held_since.and(self.health.held_since);
             job.open.add(job.unmarked(arrived));
         }
         job
@@ -46,9 +51,11 @@ impl<E: Expression> Job<E> {
     /// The times that lack a success.
     #[must_use]
     pub fn owed_list(&self) -> OwedList {
-        let is_superseded = |cut: &PlannedInstant| self.plan.options.latest_only && *cut <= self.superseded;
-        let mut list =
-            OwedList { cut_until: self.cut.filter(|cut| !is_superseded(cut)), ..OwedList::default() };
+        let is_superseded = |cut: &PlannedInstant| {
+            self.plan.options.latest_only && *cut <= self.superseded && !self.was_damaged
+        };
+        let cut_until = self.cut.filter(|cut| !is_superseded(cut)).max(self.replaced);
+        let mut list = OwedList { cut_until, ..OwedList::default() };
         let mut times = BTreeMap::new();
 
         for (time, debt) in newest(&self.listed(ALWAYS..=NEVER), OWED_PER_SPAN, &mut list.cut_until) {
@@ -102,14 +109,54 @@ impl<E: Expression> Job<E> {
     /// The recent runs, and the summary of the earlier ones.
     #[must_use]
     pub fn history(&self, ended: Option<FencingToken>) -> History {
+        let mut log = Log(self.entries());
+        log.trim();
+
         let mut history = History::default();
         history.plan = Some(self.recorded_plan());
-        history.runs = self.entries().into_iter().map(schedule::Run::from).collect();
+        history.runs = log.0.into_iter().map(schedule::Run::from).collect();
         history.last_success = self.health.last_success;
         history.failing_since = self.health.failing_since;
         history.failures = self.health.failures;
         history.set_waiting(self.token, self.waiting.clone().filter(|_| Some(self.token) > ended));
+        history.replaced = self.replaced;
+
+        // The record has only hashes of the other nodes' labels.
+        if self.switches.is_disabled(&self.leader) {
+            history.switch_off(&self.leader, None);
+        }
+        if let Some(run) = self.run.as_ref().filter(|run| Some(run.token) <= ended)
+            && let Some(entry) = history.runs.first_mut()
+        {
+            entry.pending_retry = run.retry.map(|retry| PendingRetry {
+                due: retry.due,
+                done: run.retries,
+                after: retry.after.into(),
+            });
+        }
         history
+    }
+
+    /// The run in progress, or else the latest attempt. One for a past time counts only if there is no other.
+    #[must_use]
+    pub fn last_run(&self) -> Option<LastRun> {
+        let attempts = self.entries().into_iter().filter(Entry::is_attempt);
+        let entry = attempts.min_by_key(|entry| matches!(entry.kind, Kind::Repair | Kind::Backfill))?;
+        let second = PlannedInstant::from_millis(entry.scheduled.as_millis() / 1_000 * 1_000)?;
+        let end = match entry.outcome {
+            RunOutcome::Succeeded => Some(RunEnd::Succeeded),
+            RunOutcome::Failed | RunOutcome::TimedOut => {
+                Some(RunEnd::Failed { code: entry.report.exit_code })
+            }
+            _ => None,
+        };
+
+        Some(LastRun {
+            at: if entry.kind == Kind::Trigger { second } else { entry.scheduled },
+            by_hand: entry.kind != Kind::Scheduled,
+            is_over: !matches!(entry.outcome, RunOutcome::Running | RunOutcome::Interrupted),
+            end,
+        })
     }
 
     fn recorded_plan(&self) -> RecordedPlan {
@@ -175,6 +222,8 @@ impl From<Entry> for schedule::Run {
             run = run.with_times(schedule::Span { first: entry.scheduled, last, count: entry.count });
         }
 
+        run.kind = entry.kind.into();
+        run.by = entry.by;
         run.manual = entry.kind != Kind::Scheduled;
         run.backfill = run.manual && entry.kind != Kind::Trigger;
         run.started = entry.started;
@@ -187,5 +236,17 @@ impl From<Entry> for schedule::Run {
         run.note = entry.report.note;
         run.stderr = entry.report.output;
         run
+    }
+}
+
+impl From<Kind> for RunKind {
+    fn from(kind: Kind) -> Self {
+        match kind {
+            Kind::Scheduled => Self::Scheduled,
+            Kind::Trigger => Self::Trigger,
+            Kind::Repair => Self::Repair,
+            Kind::Backfill => Self::Backfill,
+            Kind::Mark => Self::Mark,
+        }
     }
 }

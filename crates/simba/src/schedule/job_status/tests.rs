@@ -1,5 +1,11 @@
-use simba_backend::FencingToken;
-use simba_core::schedule::{RecordedPlan, Span};
+use simba_backend::{FencingToken, NodeLabel};
+use simba_core::{
+    job::{
+        self, AttemptId, Ending, Event, Options, Outcome, Plan, Reply, Request, RequestId, Term, Wanted, step,
+    },
+    schedule::{Missed, Pause},
+};
+use simba_parse::When;
 
 use super::*;
 
@@ -13,18 +19,18 @@ fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// A job that lives second by second. It writes the records as leaders do, and keeps its own account of what
-/// is owed, as a clock that starts and stops. That account never reads the records.
+/// A job that lives second by second. It sends the events that leaders send, and keeps its own account of
+/// what is owed, as a clock that starts and stops. Of the record, that account knows only the next run.
 struct Job {
-    when: When,
+    plan: Plan<When>,
     spread: u64,
-    history: History,
+    record: Option<job::Job<When>>,
     pause: Option<Pause>,
     token: u64,
     elected: Option<u64>,
     /// The scheduled time and the start of the run that the leader waits for.
     waiting: Option<(u64, u64)>,
-    running: Option<Run>,
+    running: Option<job::Run<When>>,
     /// When the debt begins, and the scheduled time of the first failed run.
     debt: (u64, Option<u64>),
     /// The ends of the last success and of the last pause.
@@ -36,11 +42,12 @@ struct Job {
 
 impl Job {
     fn new(when: When, spread: u64, seed: u64, now: u64) -> Self {
-        let (history, pause, elected, waiting, running) = Default::default();
+        let (record, pause, elected, waiting, running) = Default::default();
+        let options = Options { missed: Missed::Skip, spread: secs(spread), ..Options::default() };
         let mut job = Self {
-            when,
+            plan: Plan { when, options },
             spread,
-            history,
+            record,
             pause,
             token: 0,
             elected,
@@ -64,7 +71,11 @@ impl Job {
     }
 
     fn after(&self, now: u64) -> u64 {
-        if self.when.delay().is_some() { now + PERIOD } else { (now / PERIOD + 1) * PERIOD }
+        if self.plan.when.delay().is_some() { now + PERIOD } else { (now / PERIOD + 1) * PERIOD }
+    }
+
+    fn after_spread(&self, time: u64) -> u64 {
+        (time + self.spread).min(self.after(time))
     }
 
     fn clear_debt(&mut self, now: u64) {
@@ -73,85 +84,127 @@ impl Job {
 
     fn owe(&mut self, failed: u64) {
         self.debt.1 = Some(failed);
-        let from = failed.max(self.succeeded);
-        let late = (from + self.spread).min(self.after(from));
+        let late = self.after_spread(failed.max(self.succeeded));
         self.debt.0 = self.debt.0.min(late.max(self.resumed));
     }
 
     fn plan_next(&mut self, now: u64) {
-        self.waiting = Some((self.after(now), self.after(now) + self.below(self.spread.max(1))));
+        let record = self.record.as_ref().expect("a record");
+        let next =
+            record.open.first().or(record.next_at).map_or(self.after(now), |time| time.as_millis() / 1_000);
+        self.waiting = Some((next, next + self.below(self.spread.max(1))));
     }
 
     fn token(&self) -> FencingToken {
         FencingToken::new(self.token).expect("a token")
     }
 
+    fn is_manual(&self) -> bool {
+        self.running.as_ref().is_some_and(|run| run.kind != job::Kind::Scheduled)
+    }
+
     fn is_paused(&self, now: u64) -> bool {
         self.pause.as_ref().is_some_and(|pause| pause.is_active(at(now)))
     }
 
+    fn term(&self) -> Term<When> {
+        let elected = at(self.elected.expect("a leader"));
+        Term {
+            token: self.token(),
+            node: NodeLabel::sanitized("a"),
+            plan: self.plan.clone(),
+            routes: Vec::new(),
+            enabled_since: elected,
+            defined_since: elected,
+            awake_since: elected,
+            is_delayed: false,
+            writes_lost_until: None,
+        }
+    }
+
+    fn send(&mut self, now: u64, event: &Event<When>) -> Reply<When> {
+        let reply;
+        (self.record, reply) = step(self.record.as_ref(), at(now), event);
+        reply
+    }
+
     fn elect(&mut self, now: u64) {
         (self.token, self.elected) = (self.token + 1, Some(now));
-        let mut plan = RecordedPlan::new(self.when.to_string(), at(now), self.token());
-        plan.spread = Some(secs(self.spread));
-        self.history.lead(plan);
+        let planned = self.waiting.map(|(scheduled, _)| scheduled);
+        self.lead(now);
+
+        // No random delay is to come for a time that was missed.
+        let is_missed =
+            |time: &u64| *time > self.resumed && self.waiting.is_some_and(|(next, _)| next > *time);
+        if let Some(missed) = planned.filter(is_missed) {
+            // A delay that has ended in a pause begins again under this leader.
+            let is_delay = self.plan.when.delay().is_some();
+            let late = if is_delay { self.after(now) + self.spread } else { missed };
+            self.debt.0 = if is_delay && self.debt.1.is_none() { late } else { self.debt.0.min(late) };
+        }
+    }
+
+    /// Enters the times that have arrived, and plans the oldest that is open, or else the next.
+    fn lead(&mut self, now: u64) {
+        self.send(now, &Event::Lead(self.term()));
         self.plan_next(now);
     }
 
-    fn start(&mut self, scheduled: u64, now: u64, manual: bool) {
-        let mut run = Run::new(at(scheduled), self.token(), RunOutcome::Running);
-        (run.started, run.manual) = (Some(at(now)), manual);
-        self.history.record(run.clone());
-        self.running = Some(run);
+    fn start(&mut self, now: u64) {
+        let start = Event::Start { term: self.term(), attempt: AttemptId(now), spread_is_over: true };
+        let Reply::Started(run) = self.send(now, &start) else { panic!("no reply to a start") };
+        self.running = run;
     }
 
-    fn finish(&mut self, now: u64, outcome: RunOutcome) {
-        let Some(mut run) = self.running.take() else { return };
-        if outcome == RunOutcome::Succeeded {
+    fn start_manually(&mut self, wanted: Wanted, now: u64) {
+        let request = Request { id: RequestId(now), wanted, by: None, expires: at(now + 60) };
+        let asked = self.record.as_ref().expect("a record").requests.asked;
+        self.send(now, &Event::Ask { request, asked });
+        self.start(now);
+    }
+
+    fn finish(&mut self, now: u64, outcome: Outcome) {
+        let is_scheduled = !self.is_manual();
+        let Some(run) = self.running.take() else { return };
+        if outcome == Outcome::Succeeded {
             (self.failures, self.succeeded) = (0, now);
             self.clear_debt(now);
+
+            // A manual run does not take the place of the run that the leader waits for.
+            if let Some((scheduled, _)) = self.waiting.filter(|_| !is_scheduled) {
+                self.debt.0 = self.debt.0.min(self.after_spread(scheduled.max(now)));
+            }
         } else {
             self.failures += 1;
-            if !run.manual {
+            if is_scheduled {
                 let failed = self.debt.1.unwrap_or(run.scheduled.as_millis() / 1_000);
                 self.owe(failed);
             }
         }
-        if !run.manual {
-            self.plan_next(now);
-        }
-        (run.outcome, run.duration) = (outcome, Some(between(start(&run), at(now))));
-        self.history.record(run);
+
+        let mut ending = Ending::from(outcome);
+        ending.report.duration = Some(between(run.started, at(now)));
+        self.send(now, &Event::End(run, ending));
+        self.plan_next(now);
     }
 
     /// One second. Of 100 runs, so many fail.
     fn step(&mut self, now: u64, failing: u64) {
         if self.running.is_some() && self.below(20) == 0 {
-            let outcome = if self.below(100) < failing { RunOutcome::Failed } else { RunOutcome::Succeeded };
+            let outcome = if self.below(100) < failing { Outcome::Failed } else { Outcome::Succeeded };
             self.finish(now, outcome);
         }
-        match self.waiting {
-            Some((scheduled, start)) if start <= now && self.running.is_none() => {
-                if self.is_paused(now) {
-                    self.plan_next(now)
-                } else {
-                    self.start(scheduled, now, false)
-                }
-            }
-            _ => {}
+        let is_idle = self.elected.is_some() && self.running.is_none();
+        if is_idle && self.waiting.is_some_and(|(_, start)| start <= now) {
+            self.start(now);
+            self.plan_next(now);
         }
     }
 
     fn status(&self, now: u64) -> Status {
-        let led_for = self.elected.map(|elected| secs(now - elected));
-        Facts {
-            when: Some(&self.when),
-            history: &self.history,
-            last_claim: None,
-            pause: self.pause.as_ref(),
-            led_for,
-        }
-        .status(at(now))
+        let record = self.record.as_ref().expect("a record");
+        let leader = self.elected.map(|_| self.token());
+        Status::of_record(&record.viewed(at(now), record.ended(leader)), leader, at(now))
     }
 }
 
@@ -175,12 +228,7 @@ fn a_healthy_job_raises_no_alert_and_names_its_next_run() {
             assert!(!status.state.is_problem(), "seed {seed} at {now}: {status:?}");
             if job.running.is_none() {
                 let expected = (Duration::ZERO, job.waiting.map(|(scheduled, _)| at(scheduled)));
-                // A run that outlasts its period skips a scheduled time.
-                let is_skipped = status.next < expected.1 && job.history.last_success >= status.next;
-                assert!(
-                    is_skipped || (status.overdue, status.next) == expected,
-                    "seed {seed} at {now}: {status:?}"
-                );
+                assert_eq!((status.overdue, status.next), expected, "seed {seed} at {now}: {status:?}");
             }
         }
     });
@@ -195,14 +243,15 @@ fn only_a_success_or_a_pause_ends_a_debt() {
             job.step(now, [30, 100, 80, 95][(seed / 6 % 4) as usize]);
             match (job.below(900), job.elected) {
                 (0, Some(_)) => {
-                    job.finish(now, RunOutcome::Interrupted);
-                    (job.elected, job.waiting) = (None, None);
+                    job.finish(now, Outcome::Interrupted);
+                    job.elected = None;
                 }
                 (0..10, None) => job.elect(now),
-                (1..4, Some(_)) if job.running.is_none() => job.start(now, now, true),
+                (1..4, Some(_)) if job.running.is_none() => job.start_manually(Wanted::Trigger, now),
                 (10, _) if !job.is_paused(now) && job.below(3) == 0 => {
                     let mut pause = Pause::new(at(now));
                     pause.until = Some(at(now + 1 + job.below(3 * PERIOD)));
+                    job.send(now, &Event::Pause(pause.clone()));
                     job.pause = Some(pause);
                 }
                 _ => {}
@@ -211,10 +260,18 @@ fn only_a_success_or_a_pause_ends_a_debt() {
                 let failed = job.debt.1;
                 job.resumed = now;
                 job.clear_debt(now);
-                failed.into_iter().for_each(|failed| job.owe(failed));
-                if job.elected.is_some() && job.when.delay().is_none() {
-                    job.plan_next(now);
+                if job.elected.is_some() {
+                    job.lead(now);
+                } else if job.waiting.is_some_and(|(scheduled, _)| scheduled <= now) {
+                    job.waiting = Some((job.after(now), job.after(now)));
                 }
+
+                // A delay goes on during a pause.
+                if let Some((scheduled, _)) = job.waiting.filter(|_| job.running.is_none() || job.is_manual())
+                {
+                    job.debt.0 = scheduled + job.spread;
+                }
+                failed.into_iter().for_each(|failed| job.owe(failed));
             }
             let status = job.status(now);
             let overdue = if job.is_paused(now) { 0 } else { now.saturating_sub(job.debt.0) };
@@ -245,47 +302,42 @@ fn only_a_success_or_a_pause_ends_a_debt() {
     assert!(seen.len() == State::ALL.len() || std::env::var_os("SIMBA_SEED").is_some(), "{seen:?}");
 }
 
+fn every(period: u64, now: u64) -> Job {
+    Job::new(When::every(secs(period)).expect("a schedule"), 0, 1, now)
+}
+
 #[test]
-fn restarts_that_starve_a_fixed_delay_make_it_overdue() {
+fn restarts_do_not_postpone_a_fixed_delay() {
     let mut job = Job::new(When::after(secs(PERIOD)).expect("a schedule"), 0, 1, 1_000);
     [1_200, 1_400, 1_600].into_iter().for_each(|now| job.elect(now));
     let status = job.status(1_700);
-    assert_eq!((status.state, status.overdue, status.next), (State::Overdue, secs(400), Some(at(1_900))));
+    assert_eq!((status.state, status.overdue, status.next), (State::Overdue, secs(400), Some(at(1_300))));
 }
 
 #[test]
 fn a_run_is_overdue_when_it_takes_much_longer_than_usual() {
     // A run of the frequent job blocks two scheduled times before the hour is over.
     for (period, first_hangs, second_hangs) in [(86_400, 3_960, 22_260), (PERIOD, 900, 22_200)] {
-        let mut job = Job::new(When::every(secs(period)).expect("a schedule"), 0, 1, 1);
+        let mut job = every(period, 1);
         let around = |job: &Job, time: u64| [time - 1, time].map(|now| job.status(now).state);
 
-        job.start(300, 300, false);
+        job.start_manually(Wanted::Trigger, 300);
         assert_eq!(around(&job, first_hangs), [State::Running, State::Overdue]);
-        job.finish(7_500, RunOutcome::Succeeded);
-        job.start(7_800, 7_800, false);
+        job.finish(7_500, Outcome::Succeeded);
+        job.start_manually(Wanted::Trigger, 7_800);
         assert_eq!(around(&job, second_hangs), [State::Running, State::Overdue]);
     }
 }
 
 #[test]
-fn the_runs_of_an_older_leader_are_not_owed() {
-    let mut job = Job::new(When::every(secs(PERIOD)).expect("a schedule"), 0, 1, 1);
-    job.token += 1;
-    job.start(90_000, 90_000, false);
-    assert_eq!(job.status(90_005).overdue, secs(5));
-    job.finish(90_010, RunOutcome::Ended);
-    assert_eq!((job.status(90_020).state, job.status(90_400).overdue), (State::Ok, secs(100)));
-}
-
-#[test]
 fn a_job_overruns_while_its_runs_outlast_the_period() {
-    let mut job = Job::new(When::every(secs(PERIOD)).expect("a schedule"), 0, 1, 1);
+    let mut job = every(PERIOD, 1);
+    job.plan.options.missed = Missed::Once;
     let mut now = PERIOD;
     let states = [400, 400, 400, 400, 10].map(|lasts| {
-        job.start(now / PERIOD * PERIOD, now, false);
+        job.start(now);
         now += lasts;
-        job.finish(now, RunOutcome::Succeeded);
+        job.finish(now, Outcome::Succeeded);
         job.status(now).state
     });
     assert_eq!(states, [State::Ok, State::Ok, State::Overrunning, State::Overrunning, State::Ok]);
@@ -293,58 +345,71 @@ fn a_job_overruns_while_its_runs_outlast_the_period() {
 
 #[test]
 fn a_new_expression_hides_no_missed_time() {
-    let mut job = Job::new(When::every(secs(PERIOD)).expect("a schedule"), 0, 1, 1);
-    job.start(300, 300, false);
-    job.finish(610, RunOutcome::Succeeded);
-    for missed in [600, 900] {
-        job.history.record(Run::skipped(Span::single(at(missed)), job.token(), RunOutcome::Missed));
-    }
+    let mut job = every(PERIOD, 1);
+    job.start(300);
+    job.finish(610, Outcome::Succeeded);
 
-    job.when = When::every(secs(86_400)).expect("a schedule");
+    job.plan.when = When::every(secs(86_400)).expect("a schedule");
     job.elect(950);
     let status = job.status(1_000);
     assert_eq!((status.state, status.overdue), (State::Overdue, secs(100)));
 }
 
 #[test]
-fn a_run_whose_end_the_store_has_lost_does_not_hang() {
-    let mut job = Job::new(When::every(secs(PERIOD)).expect("a schedule"), 0, 1, 1);
-    job.start(300, 300, false);
-    job.start(600, 600, false);
-    job.finish(610, RunOutcome::Succeeded);
-
-    job.history.settle(None, |_| true);
-    assert_eq!(job.status(620).state, State::Ok);
-}
-
-#[test]
 fn a_run_that_has_waited_for_a_success_is_late_after_its_interruption() {
-    for (earlier, is_manual) in [(250, true), (0, false)] {
-        let mut job = Job::new(When::every(secs(PERIOD)).expect("a schedule"), 0, 1, 0);
-        job.start(earlier, 250, is_manual);
-        job.finish(320, RunOutcome::Succeeded);
-        job.start(300, 320, false);
-        job.finish(330, RunOutcome::Interrupted);
-        assert_eq!(job.status(400).overdue, secs(80), "manual: {is_manual}");
+    for is_manual in [true, false] {
+        let mut job = every(PERIOD, 1);
+        job.plan.options.missed = Missed::Once;
+        if is_manual {
+            job.start_manually(Wanted::Trigger, 550)
+        } else {
+            job.start(550)
+        }
+
+        job.finish(620, Outcome::Succeeded);
+        job.start(620);
+        job.finish(630, Outcome::Interrupted);
+        assert_eq!(job.status(700).overdue, secs(80), "manual: {is_manual}");
     }
 }
 
 #[test]
 fn lateness_does_not_count_from_a_repaired_run() {
-    let mut job = Job::new(When::every(secs(PERIOD)).expect("a schedule"), 0, 1, 1);
+    let mut job = every(PERIOD, 1);
     for time in [300, 600] {
-        job.start(time, time, false);
-        job.finish(time + 1, RunOutcome::Failed);
+        job.start(time);
+        job.finish(time + 1, Outcome::Failed);
     }
 
-    let mut repair = Run::new(at(300), job.token(), RunOutcome::Succeeded);
-    repair.manual = true;
-    repair.backfill = true;
-    repair.started = Some(at(650));
-    job.history.record(repair);
+    job.start_manually(Wanted::Repair { time: at(300), if_cleared: false }, 650);
+    job.finish(651, Outcome::Succeeded);
     assert_eq!(job.status(700).overdue, secs(100));
 
-    job.when = When::every(secs(86_400)).expect("a schedule");
+    job.plan.when = When::every(secs(86_400)).expect("a schedule");
     job.elect(750);
     assert_eq!(job.status(800).overdue, secs(200), "a new expression does not hide the second failure");
+}
+
+#[test]
+fn a_job_has_no_leader_after_a_stop_or_a_minute_after_a_move() {
+    for (leave, state) in [(Event::Move as fn(_) -> _, State::Ok), (Event::HandOver, State::NoLeader)] {
+        let mut job = every(PERIOD, 1);
+        job.send(10, &leave(job.term()));
+        job.elected = None;
+        assert_eq!([70, 71].map(|now| job.status(now).state), [state, State::NoLeader]);
+    }
+}
+
+#[test]
+fn a_retry_that_waits_for_a_leader_is_not_running() {
+    let mut job = every(PERIOD, 1);
+    job.plan.options.retries = 1;
+    job.plan.options.retry_delay = secs(100);
+    job.start(300);
+    job.finish(301, Outcome::Failed);
+    assert_eq!((job.status(302).state, job.status(302).is_running), (State::Running, true));
+
+    job.send(310, &Event::Move(job.term()));
+    job.elected = None;
+    assert_eq!((job.status(311).state, job.status(311).is_running), (State::Ok, false));
 }

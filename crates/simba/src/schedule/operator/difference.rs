@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use simba_backend::Exactly;
-use simba_core::schedule::RecordedPlan;
-use simba_parse::{ScheduleOptions, When};
-
-use crate::schedule::plan::restarts;
+use simba_core::job::Plan;
+use simba_parse::When;
 
 /// A setting that a definition would change, as a [`Preview`](crate::schedule::Preview) lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,38 +19,30 @@ pub struct Difference {
 }
 
 impl Difference {
-    pub(super) fn list(plan: &RecordedPlan, when: &When, options: &ScheduleOptions) -> Vec<Self> {
-        let mut list = Vec::new();
-        let mut compare = |setting, from: Option<String>, to: Option<String>| {
-            if from != to {
-                list.push(Self { setting, from, to });
-            }
-        };
-
-        // The store keeps whole milliseconds.
-        let time = |duration: Option<Duration>| {
-            duration
-                .map(|duration| Exactly(Duration::from_millis(crate::clock::millis(duration))).to_string())
-        };
-        let count = |count: Option<u32>| count.map(|count| count.to_string());
-
-        compare("schedule", Some(plan.pattern.clone()), Some(when.to_string()));
-        compare("spread", time(plan.spread), time(options.jitter.filter(|jitter| !jitter.is_zero())));
-        compare("initial_delay", time(plan.initial_delay), time(options.initial_delay));
-        compare("timeout", time(plan.timeout), time(options.timeout));
-        compare("max_restarts", count(plan.max_restarts), count(options.max_restarts));
-        compare("latest_only", Some(plan.latest_only.to_string()), Some(options.latest_only.to_string()));
-
-        // A plan stored before version 0.1.5 has none of these.
-        if let Some((missed, did_restart)) = plan.missed.clone().zip(plan.restarts) {
-            compare("missed", Some(missed), Some(options.missed.as_text()));
-            compare(
-                "at_least_once",
-                Some(did_restart.to_string()),
-                Some(restarts(options, when).to_string()),
-            );
-            compare("overdue_after", time(plan.overdue_after), time(options.overdue_after));
-        }
-        list
+    pub(super) fn list(old: &Plan<When>, new: &Plan<When>) -> Vec<Self> {
+        let pairs = settings(old).into_iter().zip(settings(new));
+        let all = pairs.map(|((setting, from), (_, to))| Self { setting, from, to });
+        all.filter(|difference| difference.from != difference.to).collect()
     }
+}
+
+/// The settings that every release has recorded, so that a job that is not converted yet has them too.
+fn settings(Plan { when, options }: &Plan<When>) -> [(&'static str, Option<String>); 9] {
+    // The store keeps whole milliseconds.
+    let time =
+        |duration: Duration| Exactly(Duration::from_millis(crate::clock::millis(duration))).to_string();
+    let restart_limit = options.max_restarts.filter(|limit| *limit < u32::MAX);
+    let restarts = options.max_restarts.is_some() && when.delay().is_none();
+
+    [
+        ("schedule", Some(when.to_string())),
+        ("spread", Some(options.spread).filter(|spread| !spread.is_zero()).map(time)),
+        ("initial_delay", options.initial_delay.map(time)),
+        ("timeout", options.timeout.map(time)),
+        ("max_restarts", restart_limit.map(|limit| limit.to_string())),
+        ("latest_only", Some(options.latest_only.to_string())),
+        ("missed", Some(options.missed.as_text())),
+        ("at_least_once", Some(restarts.to_string())),
+        ("overdue_after", options.overdue_after.map(time)),
+    ]
 }

@@ -1,19 +1,19 @@
-//! What a definition of a schedule would do if all nodes had it now. It is the leader's own
-//! [takeover](crate::schedule::takeover) and agenda, applied to the records without a write.
+//! What a definition of a schedule would do if all nodes had it now. It sends a leader's events to a copy of
+//! the job's record.
 
-use std::{iter::successors, time::Duration};
+use simba_backend::{FencingToken, PlannedInstant};
+use simba_core::{
+    job::{AttemptId, Event, Outcome, Plan, Requests, Spans, Term, step},
+    schedule::{Calendar, Pause, Run, RunOutcome, Span},
+};
+use simba_parse::{ScheduleOptions, When};
 
-use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, RecordVersion};
-use simba_core::schedule::{Account, Agenda, Calendar, Pause, Run, RunOutcome, Span, Step};
-use simba_parse::{ScheduleOptions, When, text};
-
-use super::{difference::Difference, listing::ScheduleRecord};
+use super::{difference::Difference, view::ScheduleRecord};
 use crate::schedule::{
-    job_status::later,
-    last_claim::last_claim,
-    plan::policy,
+    job_status::{Status, earlier, later},
+    plan::recorded_options,
+    record::{Job, JobEvent, Reply},
     stored::definition,
-    takeover::{PauseRead, Predecessor, Takeover},
 };
 
 /// How a definition compares with the one that has led last.
@@ -43,9 +43,9 @@ pub struct Preview {
     /// The past times that would not run: [missed](RunOutcome::Missed) ones, and
     /// [those that you have asked to skip](RunOutcome::Paused) with a pause, a switch or a new expression.
     pub skipped: Vec<Run>,
-    /// Why a time would not run, as the leader would log it.
+    /// Why a time would not run.
     pub notices: Vec<(PlannedInstant, String)>,
-    /// The time of a run that waits for its retry, which the change may cancel.
+    /// The time of a run that waits for its retry, if the change cancels that retry.
     pub cancelled_retry: Option<PlannedInstant>,
     /// The first run in the future. `None` during a pause that has no end.
     pub next: Option<PlannedInstant>,
@@ -62,93 +62,19 @@ impl Preview {
         definition: Option<&[u8]>,
         now: PlannedInstant,
     ) -> Self {
-        Self::of_hash(job, when, options, definition.map(definition::hash).as_ref(), now)
+        let mut plan = Plan { when: when.clone(), options: recorded_options(options) };
+        plan.options.definition = definition.map(definition::hash);
+
+        match job {
+            Some(job) => Self::of_plan(job, plan, now),
+            None => Self::of_first_run(DefinitionChange::New, &plan, now),
+        }
     }
 
-    /// Returns what will happen if nobody changes the job. `None` if its last leader has not recorded its
-    /// settings.
+    /// Returns what will happen if nobody changes the job. `None` if its record is unreadable.
     #[must_use]
     pub fn of_unchanged(job: &ScheduleRecord, now: PlannedInstant) -> Option<Self> {
-        let plan = job.history.plan.as_ref()?;
-
-        let mut options = ScheduleOptions::default();
-        options.missed = text::missed(plan.missed.as_ref()?).ok()?;
-        options.at_least_once = plan.restarts?;
-        options.max_restarts = plan.max_restarts;
-        options.jitter = plan.spread;
-        options.initial_delay = plan.initial_delay;
-        options.timeout = plan.timeout;
-        options.overdue_after = plan.overdue_after;
-        options.latest_only = plan.latest_only;
-
-        Some(Self::of_hash(Some(job), job.when.as_ref()?, &options, plan.definition.as_ref(), now))
-    }
-
-    fn of_hash(
-        job: Option<&ScheduleRecord>,
-        when: &When,
-        options: &ScheduleOptions,
-        hash: Option<&String>,
-        now: PlannedInstant,
-    ) -> Self {
-        let first_delay = when.delay().map(|delay| options.initial_delay.unwrap_or(delay));
-        let mut preview = Self {
-            change: DefinitionChange::New,
-            differences: Vec::new(),
-            runs: Vec::new(),
-            skipped: Vec::new(),
-            notices: Vec::new(),
-            cancelled_retry: None,
-            next: first_delay.map_or_else(|| when.next_after(now), |delay| later(now, delay)),
-        };
-        let Some(job) = job else { return preview };
-
-        let plan = job.history.plan.as_ref();
-        let is_same = job.pattern.as_deref() == Some(&when.to_string())
-            && plan.and_then(|plan| plan.definition.as_ref()) == hash;
-        preview.differences = plan.map(|plan| Difference::list(plan, when, options)).unwrap_or_default();
-        preview.change = if is_same { DefinitionChange::Unchanged } else { DefinitionChange::Changed };
-        if !is_same {
-            preview.cancelled_retry = job
-                .history
-                .runs
-                .iter()
-                .find(|run| run.awaits_retry() && run.is_in_progress())
-                .map(|run| run.scheduled);
-        }
-
-        // All nodes get the job, so the last leader's node stands for them.
-        let node = plan.and_then(|plan| plan.node.as_ref());
-        let last = last_claim(job.last_claim, &job.history, now);
-        let next_token = last.and_then(|claim| FencingToken::new(claim.token.get() + 1));
-        let takeover = Takeover {
-            history: &job.history,
-            predecessor: predecessor(job, now),
-            when,
-            policy: policy(options),
-            initial_delay: options.initial_delay,
-            spread: options.jitter,
-            node,
-            is_in_set: false,
-            token: job.token.or(next_token).unwrap_or(FencingToken::FIRST),
-            candidate_since: now,
-            defined_at: now,
-            forgotten_until: None,
-            handover_time: Duration::ZERO,
-            began_at: now,
-            now,
-        };
-
-        if let Some(delay) = when.delay() {
-            preview.next = later(now, takeover.continued_wait().unwrap_or(takeover.first_delay(delay)));
-        } else {
-            preview.follow(job, last, &takeover, options);
-        }
-
-        if let Some(pause) = job.pause.as_ref().filter(|pause| pause.is_active(now)) {
-            preview.wait_for(pause, when);
-        }
-        preview
+        Some(Self::of_plan(job, job.job.as_ref()?.plan.clone(), now))
     }
 
     /// Moves the next run behind a pause that is in force.
@@ -164,92 +90,165 @@ impl Preview {
         self.next = None;
     }
 
-    /// Takes the steps of a leader whose runs take no time.
-    fn follow(
-        &mut self,
-        job: &ScheduleRecord,
-        last: Option<Claim>,
-        takeover: &Takeover<'_>,
-        options: &ScheduleOptions,
-    ) {
-        let Takeover { token, now, .. } = *takeover;
-        let pause = PauseRead { version: RecordVersion::NONE, pause: job.pause.clone(), asked_at: now };
-        let start = takeover.by_calendar(last, &pause);
-        let mut agenda = start.agenda;
-        self.skipped = start.skipped;
-        self.notices = start.notices;
-
-        // The history has no entry for a time that counts as done under a new expression.
-        if let Some(time) = agenda.skipped_by_installation()
-            && self.notices.iter().any(|(noticed, _)| *noticed == time)
-            && self.skipped.iter().all(|run| run.scheduled != time && run.last_time() != time)
-        {
-            self.skipped.push(Run::skipped(Span::single(time), token, RunOutcome::Paused));
+    fn of_first_run(change: DefinitionChange, plan: &Plan<When>, now: PlannedInstant) -> Self {
+        let first_delay = plan.when.delay().map(|delay| plan.options.initial_delay.unwrap_or(delay));
+        Self {
+            change,
+            differences: Vec::new(),
+            runs: Vec::new(),
+            skipped: Vec::new(),
+            notices: Vec::new(),
+            cancelled_retry: None,
+            next: first_delay.map_or_else(|| plan.when.next_after(now), |delay| later(now, delay)),
         }
+    }
 
-        agenda.read_pause(pause.version, pause.pause.as_ref(), now, now);
-        if is_running_scheduled(job) {
-            agenda.account_mut().attend(now, now);
+    fn of_plan(record: &ScheduleRecord, plan: Plan<When>, now: PlannedInstant) -> Self {
+        // A leader replaces an unreadable record, and begins again.
+        let Some(stored) = &record.job else {
+            return Self::of_first_run(DefinitionChange::Changed, &plan, now);
+        };
+        let is_same =
+            stored.plan.when == plan.when && stored.plan.options.definition == plan.options.definition;
+        let differences = Difference::list(&stored.plan, &plan);
+
+        let mut leader = Leader::new(record, stored, plan, now);
+        leader.send(&Event::Lead(leader.term.clone()));
+        let skipped = leader.skipped();
+
+        let cancelled_retry = leader.leave_run().filter(|_| !is_same);
+        let runs = leader.run_what_is_due();
+
+        let mut preview = Self {
+            change: if is_same { DefinitionChange::Unchanged } else { DefinitionChange::Changed },
+            differences,
+            runs,
+            notices: skipped.iter().filter_map(|run| notice(run, stored)).collect(),
+            skipped,
+            cancelled_retry,
+            next: leader.next_run(record.token.is_none() && !record.is_moving(now)),
+        };
+        preview.skip_past_time(stored, &leader);
+        preview
+    }
+
+    /// Adds the latest past time of a new expression, if nothing runs in its place. The record never enters
+    /// it, so it is not owed.
+    fn skip_past_time(&mut self, stored: &Job, leader: &Leader) {
+        let (old, new) = (&stored.plan.when, &leader.job.plan.when);
+        let is_entered = |time| {
+            let is_owed = |job: &Job| !job.owed.within(time..=time).is_empty();
+            time <= stored.floor.max(stored.since) || is_owed(stored) || is_owed(&leader.job)
+        };
+        let past = new.last_until(leader.now).filter(|time| !is_entered(*time));
+
+        if let Some(time) = past.filter(|_| old != new && self.runs.is_empty()) {
+            let (old, new) = (old.to_string(), new.to_string());
+            let why =
+                format!("skipped, because the schedule changed from {old:?} to {new:?} after it was due");
+            self.skipped.push(Run::skipped(Span::single(time), leader.term.token, RunOutcome::Paused));
+            self.notices.push((time, why));
         }
-
-        while self.runs.len() < Agenda::<When>::COUNTED as usize
-            && let Step::Claim { planned, missed } = agenda.step(now)
-        {
-            if let Some(times) = agenda.account().unclaimed_before(planned)
-                && missed > 0
-            {
-                self.skipped.push(Run::skipped(times, token, RunOutcome::Missed));
-            }
-
-            let is_abandoned = agenda.restarts(planned)
-                && options.max_restarts.is_some_and(|limit| !job.history.may_restart(planned, limit));
-            if !is_abandoned && !agenda.account().has_succeeded(planned) {
-                self.runs.push(planned);
-            }
-            agenda.claimed(planned, Claimed::Granted, true);
-            agenda.finished(planned);
-        }
-        self.skipped
-            .extend(agenda.account().missed().map(|times| Run::skipped(times, token, RunOutcome::Missed)));
-
-        self.skipped.retain(|run| !job.history.covers_skipped(run));
-        let skipped = self.skipped.drain(..);
-        self.skipped = skipped.flat_map(|run| without_successes(run, agenda.account(), job)).collect();
     }
 }
 
-/// Splits skipped times around those that have succeeded.
-fn without_successes(run: Run, account: &Account<When>, job: &ScheduleRecord) -> Vec<Run> {
-    let times_of = |when: &When| -> Vec<_> {
-        let times = successors(when.last_until(run.scheduled), |time| when.next_after(*time));
-        times.take(run.missed as usize).collect()
-    };
-    let is_whole =
-        |times: &Vec<_>| times.starts_with(&[run.scheduled]) && times.ends_with(&[run.last_time()]);
-    let Some(times) = [account.calendar()].into_iter().chain(&job.when).map(times_of).find(is_whole) else {
-        return vec![run];
-    };
-
-    let entry_of = |times: &[PlannedInstant]| {
-        let (first, rest) = times.split_first()?;
-        let span = rest.iter().copied().fold(Span::single(*first), Span::extended_to);
-        Some(run.clone().with_times(span))
-    };
-    times.split(|time| account.has_succeeded(*time)).filter_map(entry_of).collect()
+/// Explains times that are skipped as in a pause, although there is none.
+fn notice(skipped: &Run, job: &Job) -> Option<(PlannedInstant, String)> {
+    let was_paused =
+        job.pause.as_ref().is_some_and(|pause| pause.end().is_none_or(|end| skipped.scheduled <= end));
+    let was_disabled = skipped.outcome == RunOutcome::Paused && !was_paused;
+    was_disabled.then(|| (skipped.scheduled, "not caught up, because the job was switched off".to_owned()))
 }
 
-/// A leader replaces its definition within its term.
-fn predecessor(job: &ScheduleRecord, now: PlannedInstant) -> Predecessor {
-    if job.token.is_none() {
-        return Predecessor::EarlierTerm;
+/// A leader whose runs take no time, with its copy of the record.
+struct Leader {
+    job: Job,
+    term: Term<When>,
+    /// The time of the run that waited for its retry before the first event.
+    awaited_retry: Option<PlannedInstant>,
+    now: PlannedInstant,
+}
+
+impl Leader {
+    /// The current leader, or else the next. The last leader's node stands for all that get the job.
+    fn new(record: &ScheduleRecord, stored: &Job, plan: Plan<When>, now: PlannedInstant) -> Self {
+        let next_token = FencingToken::new(stored.token.get() + 1).unwrap_or(stored.token);
+        let term = Term {
+            token: if record.is_recorded_by_leader() { stored.token } else { next_token },
+            node: stored.leader.clone(),
+            plan,
+            routes: Vec::new(),
+            enabled_since: now,
+            defined_since: now,
+            awake_since: record.leader.as_ref().map_or(now, |leader| earlier(now, leader.held_for)),
+            is_delayed: false,
+            writes_lost_until: None,
+        };
+
+        // The copy is to owe only what this leader skips, and manual runs are not part of a preview.
+        let job = Job {
+            owed: Spans::default(),
+            requests: Requests::default(),
+            is_converting: false,
+            ..stored.clone()
+        };
+        let awaited_retry = stored.run.as_ref().filter(|run| run.retry.is_some()).map(|run| run.scheduled);
+        Self { job, term, awaited_retry, now }
     }
 
-    // The times that pass during a scheduled run are left to the policy.
-    let due =
-        if is_running_scheduled(job) { None } else { job.account(now).and_then(|account| account.due(now)) };
-    Predecessor::Definition(due.or(job.status(now).next))
-}
+    fn send(&mut self, event: &JobEvent) -> Reply {
+        let (job, reply) = step(Some(&self.job), self.now, event);
+        if let Some(job) = job {
+            self.job = job;
+        }
+        reply
+    }
 
-fn is_running_scheduled(job: &ScheduleRecord) -> bool {
-    job.history.runs.iter().any(|run| run.is_in_progress() && !run.manual)
+    fn skipped(&self) -> Vec<Run> {
+        let entries = self.job.owed.iter().filter_map(|span| {
+            let outcome = RunOutcome::from(span.label.reason);
+            let times = Span::of(&span.when, span.first, span.last).filter(|_| outcome.is_skipped())?;
+            Some(Run::skipped(times, self.term.token, outcome))
+        });
+        entries.collect()
+    }
+
+    /// Leaves the run that has started already to itself. Returns its time if it has lost its retry.
+    fn leave_run(&mut self) -> Option<PlannedInstant> {
+        self.job.run.take_if(|run| run.retry.is_none());
+        self.send(&Event::Wait { term: self.term.clone(), waiting: None });
+
+        let retry = self.job.run.take().and_then(|run| run.retry);
+        self.awaited_retry.filter(|_| retry.is_none_or(|retry| retry.due >= retry.deadline))
+    }
+
+    /// An `after` job has no past times. A run whose delay is over is its next one.
+    fn run_what_is_due(&mut self) -> Vec<PlannedInstant> {
+        let mut times = Vec::new();
+        let is_wanted = |job: &Job| {
+            job.plan.when.delay().is_none() || job.open.iter().any(|span| span.when.delay().is_none())
+        };
+
+        for attempt in (0..Span::COUNTED.into()).map(AttemptId) {
+            if !is_wanted(&self.job) {
+                break;
+            }
+            let start = Event::Start { term: self.term.clone(), attempt, spread_is_over: true };
+            let Reply::Started(Some(run)) = self.send(&start) else { break };
+
+            times.push(run.scheduled);
+            self.send(&Event::End(run, Outcome::Succeeded.into()));
+        }
+        times
+    }
+
+    fn next_run(&mut self, has_initial_delay: bool) -> Option<PlannedInstant> {
+        // An idle `after` job begins its delay with any event.
+        self.send(&Event::Lead(self.term.clone()));
+        let next = Status::of_record(&self.job, Some(self.term.token), self.now).next?;
+
+        let Plan { when, options } = &self.job.plan;
+        let delay = options.initial_delay.filter(|_| has_initial_delay && when.delay().is_some());
+        Some(next.max(later(self.now, delay.unwrap_or_default())?))
+    }
 }

@@ -1,6 +1,6 @@
 //! Shows operators the standbys whose definition of a job differs from the leader's.
 //!
-//! The leader records a hash of its definition in the history. A standby with another hash holds one of the
+//! The job's record has a hash of the leader's definition. A standby with another hash holds one of the
 //! leases `SCHEDULE.d:0`, `SCHEDULE.d:1` and so on, so it is listed only while it lives. The names contain no
 //! hash, because the store would keep one for each deploy.
 

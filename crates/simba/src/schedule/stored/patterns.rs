@@ -1,13 +1,13 @@
 //! Shows that a standby has another pattern than the leader.
 //!
-//! The leader's pattern counts, and is in the plan of its history. If a deploy changes it on one node and
+//! The leader's pattern counts, and is in the job's record. If a deploy changes it on one node and
 //! misses the other, the standby holds the lease `SCHEDULE.p:PATTERN` for everybody to see. A long pattern is
 //! cut, and ends with its hash.
 //!
 //! Leaders up to 0.1.10 also wrote the start of each term to the [register](crate::metadata::register) of
 //! such a lease. For a schedule that has only run under 0.1.0, that is the only record of its pattern.
 
-use simba_backend::{Claims, LeaseName, LeaseRecord};
+use simba_backend::LeaseName;
 use simba_core::{
     group::key_hash,
     own_leases::{EXPRESSION, REQUESTS},
@@ -86,13 +86,6 @@ pub(crate) fn read(lease: &LeaseName) -> Option<(&str, String)> {
 #[must_use]
 pub fn is_note(lease: &LeaseName) -> bool {
     lease.as_str().ends_with(REQUESTS) || read(lease).is_some() || definition::schedule_of(lease).is_some()
-}
-
-/// The pattern that an earlier release has announced last, for a schedule without a plan.
-pub(crate) fn last_announced<'a>(leases: &'a [(&LeaseRecord, String)], claims: &Claims) -> Option<&'a str> {
-    let announced =
-        leases.iter().filter_map(|(lease, pattern)| Some((claims.get(&lease.name)?.planned, pattern)));
-    announced.max().map(|(_, pattern)| pattern.as_str())
 }
 
 /// Holds the lease of this node's pattern, for everybody to see. `None` if another node with the same pattern
