@@ -87,7 +87,7 @@ pub(crate) fn caution(time: &OwedTime, is_cleared: bool) -> &'static str {
     } else if time.is_uncertain && time.had_started() {
         "It is uncertain: it may have finished, so check whether its work was done."
     } else if time.is_uncertain {
-        "The job has changed, so check whether another run has done its work."
+        "Simba cannot tell whether it has run, so check whether another run has done its work."
     } else if time.had_started() {
         "It had started, so check whether its work was done."
     } else {

@@ -44,9 +44,11 @@ impl JobState {
     pub fn problems(&self) -> Vec<JobProblem> {
         let job = &self.record;
         let alone = |fails, text| JobProblem { text, fails, shared: None };
-        let mut all = Vec::from_iter(self.state_problem());
-        all.extend(unknown_list(job).map(|text| alone(Fails::Check, text)));
+        if let Some(text) = unknown_list(job) {
+            return vec![alone(Fails::Check, text)];
+        }
 
+        let mut all = Vec::from_iter(self.state_problem());
         let fails = if job.history.replaced.is_some() { Fails::Check } else { Fails::OwedCheck };
         all.extend(cut_list(job, self.owed_summary.cut_until).map(|text| alone(fails, text)));
 
@@ -122,13 +124,7 @@ impl JobState {
 /// The problem of a job whose owed runs are unknown, so that its list would mislead.
 #[must_use]
 pub fn unknown_list(job: &ScheduleRecord) -> Option<String> {
-    (!job.knows_owed_times()).then(|| {
-        format!(
-            "may owe runs, but Simba cannot tell: its history is unreadable, or its leader records none; \
-             see `{}` and `simba doctor`",
-            command_line(&job.name, "history")
-        )
-    })
+    job.unreadable().map(|error| format!("is unreadable, so Simba cannot tell which runs it owes: {error}"))
 }
 
 /// The problem of a job whose list of owed runs is cut at this time.
@@ -136,7 +132,7 @@ pub fn unknown_list(job: &ScheduleRecord) -> Option<String> {
 pub fn cut_list(job: &ScheduleRecord, until: Option<PlannedInstant>) -> Option<String> {
     let until = job.local(until?);
     let why = if job.history.replaced.is_some() {
-        ", because its history was unreadable; the store has a copy in a record of the kind \"damaged\""
+        ", because its record was unreadable; the store has a copy in a record of the kind \"damaged\""
     } else {
         ""
     };

@@ -199,13 +199,16 @@ impl Page<'_> {
                 html.attribute("data-for", if run.backfill { instant(run.scheduled) } else { String::new() });
             }
             html.attribute("class", run.outcome.as_str()).element(">", outcome_in_words(run), "</b>");
+            if let Some(by) = &run.by {
+                html.element("<small>by ", by, "</small>");
+            }
             if run.attempt > 1 || run.retried {
                 html.element("<small>attempt ", run.attempt, "</small>");
             }
             if run.uncertain {
                 html.raw("<small>uncertain</small>");
             }
-            if job.record.history.is_no_longer_owed(run) {
+            if job.record.is_no_longer_owed(run) {
                 html.raw("<small>no longer owed</small>");
             }
             if let Some(note) = &run.note {

@@ -102,7 +102,7 @@ impl Page<'_> {
         html.element(
             ">",
             time.state().replace('_', " "),
-            if time.is_manual { ", manual</b>" } else { "</b>" },
+            if time.is_manual { ", repair</b>" } else { "</b>" },
         );
         html.element("<small>", caution(time, is_cleared), "</small>");
 

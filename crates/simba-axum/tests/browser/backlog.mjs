@@ -100,7 +100,7 @@ try {
   await confirm();
   await says("output", /has changed since you opened the dialog.*wrong <b>amounts<\/b>/);
   await press("Close");
-  assert.doesNotMatch(output(simba, "history", "sync"), /triggered manually/);
+  assert.doesNotMatch(output(simba, "history", "sync"), /\(repair\)/);
 
   // It runs for somebody who has seen the pause. Its notice has the outcome, and goes after a success.
   await says("#job", "wrong <b>amounts</b>");

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use simba::{
+    backend::{Record, RecordKind},
     schedule::{Missed, When},
     testing::Cluster,
 };
@@ -150,17 +151,17 @@ async fn the_heading_of_the_owed_runs_counts_the_cleared_ones() -> Tested {
 async fn the_overview_offers_no_run_for_an_uncertain_one() -> Tested {
     let cluster = Cluster::new();
     let a = node(&cluster, "a")?;
-    let start =
-        |when: &str| a.schedule("job", when.parse::<When>().expect("a schedule"))?.run_fn(async |_| ());
-
-    // An edit and its rollback skip the second 230.
-    for (when, seconds) in [("every 200s at 30s", 220), ("every 200s at 70s", 20)] {
-        let job = start(when)?;
-        pass(&cluster, &a, seconds).await;
-        job.stop().await;
-    }
-    let _job = start("every 200s at 30s")?;
+    let schedule = || a.schedule("job", "every 200s at 30s".parse::<When>().expect("a schedule"));
+    let first = schedule()?.run_fn(async |_| ())?;
     pass(&cluster, &a, 100).await;
+    first.stop().await;
+    pass(&cluster, &a, 140).await;
+    let job = schedule()?.missed(Missed::Skip).run_fn(async |_| ())?;
+    pass(&cluster, &a, 100).await;
+
+    // As if the store had restarted, and might have lost the run for the second 230.
+    let in_doubt = |found: Option<&Record>| Some(found?.text.replace(r#"["missed",4]"#, r#"["missed",6]"#));
+    a.inspect().update_record(RecordKind::new("job"), job.name(), None, in_doubt).await?;
 
     let overview = operator_page(&a, "").await;
     assert!(overview.contains("may not have run"), "{overview}");

@@ -19,8 +19,14 @@ use crate::{
 
 pub(crate) fn plan(settings: &Settings, args: &CronArgs, format: Format) -> Result<ExitCode, Exit> {
     let file = file::load(&args.file, settings, args.placement, None)?;
-    let (stored, pauses) =
-        inspect(settings, async |store| Ok((store.schedules("").await?, store.active_pauses("").await?)))?;
+    let (stored, pauses) = inspect(settings, async |store| {
+        let stored = store.schedules("").await?;
+
+        // A job that is not listed may be retired, and returns with its pause.
+        let listed = stored.iter().filter(|job| file.jobs.contains_key(&job.name)).count();
+        let pauses = if listed < file.jobs.len() { store.active_pauses("").await? } else { BTreeMap::new() };
+        Ok((stored, pauses))
+    })?;
     let stored: BTreeMap<_, _> = stored.iter().map(|job| (&job.name, job)).collect();
 
     let now = now();
@@ -88,7 +94,8 @@ impl<'a> JobPlan<'a> {
             preview.disable();
         }
 
-        Self { job, preview, is_paused: pause.is_some() }
+        let pause = stored.map_or(pause, |stored| stored.pause.as_ref());
+        Self { job, preview, is_paused: pause.is_some_and(|pause| pause.is_active(now)) }
     }
 
     const fn change(&self) -> &'static str {
@@ -153,8 +160,7 @@ impl<'a> JobPlan<'a> {
 
         if let Some(time) = self.preview.cancelled_retry {
             notes.push(format!(
-                "the run for {} waits for a retry, which is cancelled if the schedule, lock, slots, retries, retry_delay \
-                 or progress_timeout changes",
+                "the run for {} waits for a retry, which this change cancels",
                 self.time(time)
             ));
         }

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use simba::{
     PlannedInstant,
     schedule::{
-        Calendar, OwedList, OwedTime, Preview, RunOutcome, ScheduleRecord, When, cleared_repair_template,
-        command_line, repair_template,
+        OwedList, OwedTime, Preview, RunOutcome, ScheduleRecord, cleared_repair_template, command_line,
+        repair_template,
     },
 };
 use simba_axum::{
@@ -116,15 +116,9 @@ struct Row {
 
 /// The cells of the [`rows`], with one line for consecutive runs that have the same outcome and detail.
 pub(super) fn grouped_rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -> Vec<[String; 3]> {
-    let former = job.history.former_patterns().filter_map(|pattern| pattern.parse().ok());
-    let calendars: Vec<When> = former.chain(job.when.clone()).collect();
-
     let continues = |row: &Row, next: &Row| {
         let has_same_reason = row.outcome == next.outcome && row.detail == next.detail;
-        let is_next =
-            |when: &When| when.delay().is_some() || when.next_after(row.scheduled) == Some(next.scheduled);
-        let is_between = |time| row.scheduled < time && time < next.scheduled;
-        has_same_reason && calendars.iter().any(is_next) && !job.history.successes().any(is_between)
+        has_same_reason && job.are_consecutive(row.scheduled, next.scheduled)
     };
 
     let line = |group: &[Row]| {
@@ -152,7 +146,7 @@ fn rows(job: &ScheduleRecord, list: &OwedList, now: PlannedInstant) -> Vec<Row> 
     times.sort_by_key(|(time, _)| time.scheduled);
 
     let row = |(time, forecast): (&OwedTime, Forecast)| {
-        let cause = if time.is_manual { " (triggered manually)" } else { "" };
+        let cause = if time.is_manual { " (repair)" } else { "" };
         let detail = match forecast {
             Forecast::Cleared => "cleared by a manual run; check whether its work was done",
             Forecast::Final if time.is_uncertain && time.had_started() => {

@@ -28,10 +28,15 @@ fn the_history_has_standard_error_only_with_the_flag() {
         "{run}"
     );
 
+    assert_eq!((&run["kind"], &run["by"]), (&"trigger".into(), &run["node"]), "{run}");
+
     assert!(trigger(&["--history-stderr"], fails).contains("secret"), "the output is passed on");
     assert_eq!(last_run(&sandbox, "failed")["stderr"], "secret\u{1b}[2J");
     let table = sandbox.run(&["history", "job"]).out;
-    assert!(table.contains("failed, code 3 (triggered manually)") && table.contains("  secret\n"), "{table}");
+    assert!(
+        table.contains("failed, code 3 (triggered manually); requested by ") && table.contains("  secret\n"),
+        "{table}"
+    );
 
     trigger(&["--history-stderr"], "echo 'no https://app:pw@rates.example/v1?key=k' >&2; exit 3");
     assert_eq!(last_run(&sandbox, "failed")["stderr"], "no https://***@rates.example/v1?***");
@@ -140,7 +145,7 @@ fn a_time_that_a_trigger_has_cleared_is_still_shown_with_its_latest_attempt() {
     assert_ne!(list()["owed"][0]["scheduled"], time);
     assert_eq!(list()["cut"], false);
     let table = sandbox.run(&["history", "job", "--owed"]).out;
-    assert!(table.contains("failed (triggered manually)  cleared by a manual run"), "{table}");
+    assert!(table.contains("failed (repair)  cleared by a manual run"), "{table}");
 }
 
 #[test]

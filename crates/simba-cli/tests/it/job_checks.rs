@@ -53,7 +53,7 @@ fn with_latest_only_the_same_failures_pass_the_check() {
 }
 
 #[test]
-fn a_failure_no_leader_an_unreadable_history_and_no_job_each_fail_the_check() {
+fn a_failure_no_leader_an_unreadable_record_and_no_job_each_fail_the_check() {
     let sandbox = CliSandbox::new();
     assert_eq!(sandbox.run(&["schema", "apply", "--yes"]).code, Some(0));
     fails(&sandbox, &[], "the store has no job");
@@ -79,12 +79,13 @@ fn a_failure_no_leader_an_unreadable_history_and_no_job_each_fail_the_check() {
     assert_eq!(sandbox.run(&["pause", "job"]).code, Some(0));
     assert_eq!(sandbox.run(&["jobs", "--check"]).code, Some(0));
     let file = sandbox.open_database();
-    assert_eq!(file.execute("update simba_record set content = 'edited' where kind = 'history'", []), Ok(1));
-    fails(&sandbox, &[], "unreadable");
+    assert_eq!(file.execute("update simba_record set content = 'edited' where kind = 'job'", []), Ok(1));
+    fails(&sandbox, &[], "cannot read the record of the job \"job\": it is damaged");
+    assert_eq!(sandbox.run(&["history", "job"]).code, Some(69));
 }
 
 #[test]
-fn a_replaced_history_fails_the_check_until_it_is_marked_and_no_view_prints_its_copy() {
+fn a_replaced_record_fails_the_check_until_it_is_marked_and_no_view_prints_its_copy() {
     let sandbox = CliSandbox::new();
     let start = || sandbox.spawn(&["every", "job", "--cron=0 3 29 2 *", LONG_LEASE, OFTEN, "--", "true"]);
     let owed = || sandbox.run(&["history", "job", "--owed", "--json"]);
@@ -93,7 +94,7 @@ fn a_replaced_history_fails_the_check_until_it_is_marked_and_no_view_prints_its_
     // It fits into no single record.
     let damaged = format!("s3cret\0{}", "é".repeat(9_000));
     let file = sandbox.open_database();
-    let edit = "update simba_record set content = '1 ' || ?1 where kind = 'history'";
+    let edit = "update simba_record set content = '1 ' || ?1 where kind = 'job'";
     assert_eq!(file.execute(edit, [&damaged]), Ok(1));
     let host = start().until("the new history", || owed().code == Some(0));
 
@@ -107,8 +108,8 @@ fn a_replaced_history_fails_the_check_until_it_is_marked_and_no_view_prints_its_
     }
 
     assert_eq!(sandbox.run(&["trigger", "job", "--wait", "--timeout=60s"]).code, Some(0));
-    fails(&sandbox, &[], "its history was unreadable");
-    fails(&sandbox, &["--owed"], "its history was unreadable");
+    fails(&sandbox, &[], "its record was unreadable");
+    fails(&sandbox, &["--owed"], "its record was unreadable");
 
     let cut = owed().json()["cut_until"].as_str().unwrap().to_owned();
     assert_eq!(sandbox.run(&["mark-done", "job", "--until", &cut, "--reason=paid", "--yes"]).code, Some(0));

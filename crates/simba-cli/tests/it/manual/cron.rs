@@ -69,10 +69,9 @@ fn the_commands_print_what_the_page_shows() {
 
     // No scheduled run may fall into the test.
     let service = serve(&sandbox, &jobs.replace("/srv/app/", "echo ").replace("3 * *", "3 29 2"));
-    type_in(
-        &sandbox,
-        &block("simba trigger").replace("web-1)", &format!("{})", sh(&sandbox, "uname -n").trim())),
-    );
+    let host = sh(&sandbox, "uname -n");
+    let console = block("simba trigger").replace("web-1)", &format!("{})", host.trim()));
+    type_in(&sandbox, &console.replace("alice@web-1", host.trim()));
     assert!(service.end().out.starts_with("[backup] backup 2"));
 }
 
