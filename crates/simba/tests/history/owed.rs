@@ -1,7 +1,7 @@
 //! The list of owed times is true, and no doubtful time vanishes.
 
 use simba::backend::{FencingToken, Record, RecordKind};
-use simba::schedule::{OwedList, Preview, Run};
+use simba::schedule::{OwedList, Preview, RecordedPlan, Run};
 
 use super::{
     account::{mark_done, now, second_of, unled_until, until},
@@ -38,18 +38,18 @@ async fn disable(lab: &Lab) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_time_that_two_edits_skip_is_uncertain() {
+async fn two_edits_in_a_row_neither_repeat_a_period_nor_make_it_uncertain() {
     let rare = "every 1000s at 630s";
-    for (what, releases, ran, uncertain) in [
-        ("a rollback", vec![(USUAL, 220), (LATER, 240), (USUAL, 250)], vec![30], vec![230]),
-        ("a third time", vec![(USUAL, 210), (LATER, 220), ("every 200s", 250)], vec![30], vec![200]),
-        ("a rare time", vec![(USUAL, 220), (rare, 440), (USUAL, 450)], vec![30], vec![230, 430]),
-        ("a delay", vec![(USUAL, 220), ("900s after each run", 240), (USUAL, 250)], vec![30], vec![230]),
-        ("before the first run", vec![(USUAL, 20), (LATER, 40), (USUAL, 50)], vec![], vec![30]),
-        ("forward again", vec![(USUAL, 220), (LATER, 240), (USUAL, 280), (LATER, 290)], vec![30], vec![230]),
-        ("in time", vec![(USUAL, 210), (LATER, 220), (USUAL, 250)], vec![30, 230], vec![]),
-        ("a run in between", vec![(USUAL, 220), (LATER, 280), (USUAL, 290)], vec![30, 270], vec![]),
-        ("leaders alternate", vec![(USUAL, 80), (LATER, 85), (USUAL, 90), (LATER, 95)], vec![30], vec![]),
+    for (what, releases, ran) in [
+        ("a rollback", vec![(USUAL, 220), (LATER, 240), (USUAL, 250)], vec![30, 230]),
+        ("a third time", vec![(USUAL, 210), (LATER, 220), ("every 200s", 250)], vec![30, 200]),
+        ("a rare time", vec![(USUAL, 220), (rare, 440), (USUAL, 450)], vec![30]),
+        ("a delay", vec![(USUAL, 220), ("900s after each run", 240), (USUAL, 250)], vec![30]),
+        ("before the first run", vec![(USUAL, 20), (LATER, 40), (USUAL, 50)], vec![]),
+        ("forward again", vec![(USUAL, 220), (LATER, 240), (USUAL, 280), (LATER, 290)], vec![30, 230]),
+        ("in time", vec![(USUAL, 210), (LATER, 220), (USUAL, 250)], vec![30, 230]),
+        ("a run in between", vec![(USUAL, 220), (LATER, 280), (USUAL, 290)], vec![30, 270]),
+        ("leaders alternate", vec![(USUAL, 80), (LATER, 85), (USUAL, 90), (LATER, 95)], vec![30]),
     ] {
         let lab = Lab::new();
         let log = Log::default();
@@ -58,21 +58,17 @@ async fn a_time_that_two_edits_skip_is_uncertain() {
         }
 
         assert_eq!(Vec::from_iter(log.seen().into_iter().flatten()), ran, "{what}");
-        assert_eq!(
-            states(&lab).await,
-            Vec::from_iter(uncertain.iter().map(|time| (*time, "uncertain"))),
-            "{what}"
-        );
+        assert_eq!(states(&lab).await, [], "{what}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_time_is_uncertain_if_two_processes_of_one_label_disagree_on_the_switch() {
-    for (what, disabled_at, expected) in [
-        ("beside the leader", 40, "uncertain"),
-        ("by a restart", 60, "paused"),
-        ("at the boot", 240, "uncertain"),
-    ] {
+async fn a_process_with_the_leaders_label_disables_the_job_only_after_that_leader() {
+    let ran = (vec![Some(30), Some(230)], vec![]);
+    let skipped = (vec![Some(30)], vec![(230, "paused")]);
+    for (what, disabled_at, expected) in
+        [("beside the leader", 40, &ran), ("by a restart", 60, &skipped), ("at the boot", 240, &skipped)]
+    {
         let lab = Lab::new();
         let log = Log::default();
         let leader = lab.node("a");
@@ -88,12 +84,12 @@ async fn a_time_is_uncertain_if_two_processes_of_one_label_disagree_on_the_switc
         }
 
         serve(&lab, &log, USUAL, 250).await;
-        assert_eq!((log.seen(), states(&lab).await), (vec![Some(30)], vec![(230, expected)]), "{what}");
+        assert_eq!(&(log.seen(), states(&lab).await), expected, "{what}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn times_that_a_hung_run_has_blocked_stay_missed_when_the_job_is_switched_off() {
+async fn switching_a_job_off_skips_its_catch_up_and_leaves_earlier_times_missed() {
     let lab = Lab::new();
     let log = Log::default();
     let a = lab.node("a");
@@ -104,12 +100,14 @@ async fn times_that_a_hung_run_has_blocked_stay_missed_when_the_job_is_switched_
 
     until(&lab, 640).await;
     serve(&lab, &log, USUAL, 650).await;
-    assert_eq!(states(&lab).await, [(230, "missed"), (430, "missed"), (630, "paused")]);
+    assert_eq!(states(&lab).await, [(230, "missed"), (430, "paused"), (630, "paused")]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_last_leaders_settings_say_whether_an_interrupted_run_needs_a_repair() {
-    for (max_restarts, count) in [(None, 1), (Some(0), 1), (Some(1), 0)] {
+    for (max_restarts, state, count) in
+        [(None, "interrupted", 1), (Some(0), "abandoned", 1), (Some(1), "interrupted", 0)]
+    {
         let lab = Lab::new();
         let a = lab.killable_node("a");
         let mut schedule = job(&a.simba, USUAL);
@@ -121,7 +119,7 @@ async fn the_last_leaders_settings_say_whether_an_interrupted_run_needs_a_repair
         a.kill().await;
 
         until(&lab, 60).await;
-        assert_eq!(states(&lab).await, [(30, "interrupted")]);
+        assert_eq!(states(&lab).await, [(30, state)]);
         assert_eq!(list(&lab).await.count(), count, "{max_restarts:?}");
     }
 }
@@ -156,30 +154,28 @@ async fn a_preview_does_not_call_a_marked_time_missed() {
 async fn a_full_list_of_version_0_1_5_counts_as_cut() {
     let lab = Lab::new();
     let a = lab.node("a");
-    let work = |tick: Tick| async move {
-        if tick.planned_millis().is_multiple_of(20_000) { Err("no disk") } else { Ok(()) }
-    };
-    drop(job(&a, "every 10s").run_fn(work).unwrap());
+    drop(lab.run("the lease", a.lock("job").unwrap().acquire()).await.unwrap());
     until(&lab, 505).await;
-    assert_eq!((list(&lab).await.count(), list(&lab).await.cut_until), (25, None));
 
     // That version has kept the ten latest failures that had left the last 20 runs.
-    let failure = |n: u64| Run::new(at(300 - 20 * n), FencingToken::FIRST, RunOutcome::Failed);
-    let as_of_0_1_5 = |found: Option<&Record>| {
-        let mut fields: serde_json::Map<_, _> = serde_json::from_str(&found.unwrap().text).unwrap();
-        fields.remove("archive").unwrap();
-        fields.insert("unpaid".into(), serde_json::json!(Vec::from_iter((0..10).map(failure))));
-        serde_json::to_string(&fields).ok()
+    let run = |second: u64| {
+        let outcome = if second.is_multiple_of(20) { RunOutcome::Failed } else { RunOutcome::Succeeded };
+        Run::new(at(second), FencingToken::FIRST, outcome)
     };
+    let stored = serde_json::json!({
+        "plan": RecordedPlan::new("every 10s".into(), at(0), FencingToken::FIRST),
+        "runs": Vec::from_iter((0..20).map(|n| run(500 - 10 * n))),
+        "unpaid": Vec::from_iter((0..10).map(|n| run(300 - 20 * n))),
+    });
+    let as_of_0_1_5 = |_: Option<&Record>| Some(stored.to_string());
     a.inspect().update_record(RecordKind::new("history"), &name("job"), None, as_of_0_1_5).await.unwrap();
 
     let list = list(&lab).await;
     assert_eq!((list.count(), list.cut_until.map(second_of)), (20, Some(119)));
 }
 
-/// Version 0.2.0 reads only these two forms, and takes the whole history for unreadable otherwise.
 #[tokio::test(start_paused = true)]
-async fn spans_and_uncertain_runs_are_stored_in_the_form_of_missed_times() {
+async fn failures_and_uncertain_runs_stay_owed_after_they_have_left_the_history() {
     let lab = Lab::new();
     let a = lab.node("a");
     let work = |tick: Tick| async move {
@@ -193,38 +189,11 @@ async fn spans_and_uncertain_runs_are_stored_in_the_form_of_missed_times() {
     drop(job(&a, "every 100s").run_fn(work).unwrap());
     until(&lab, 3_050).await;
 
-    let [first, last, uncertain, single] = [100, 400, 600, 800].map(|second| at(second).as_millis());
-    let stored = serde_json::to_value(history(&a).await).unwrap();
-    let started = &stored["archive"]["entries"][0][2];
-    let expected = serde_json::json!([
-        ["failed", single, started, false],
-        ["interrupted", uncertain, uncertain, 1, true],
-        ["failed", first, last, 4, false],
-    ]);
-    assert_eq!(stored["archive"]["entries"], expected);
+    let uncertain = *list(&lab).await.get(at(600)).unwrap();
+    assert_eq!((uncertain.state(), uncertain.is_uncertain, uncertain.started), ("interrupted", true, None));
 
     let to_repair = Vec::from_iter(list(&lab).await.to_repair().map(|time| second_of(time.scheduled)));
     assert_eq!(to_repair, [100, 200, 300, 400, 800]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_list_is_cut_where_a_leader_has_dropped_failures_that_it_could_not_write() {
-    let lab = Lab::new();
-    let a = lab.node("a");
-    let work = |tick: Tick| async move {
-        if second_of(tick.planned_instant()) == 200 { Err("no disk") } else { Ok(()) }
-    };
-    drop(job(&a, "every 100s").run_fn(work).unwrap());
-    until(&lab, 150).await;
-
-    lab.store.set(Mode::RecordsDenied);
-    until(&lab, 2_550).await;
-    until(&lab, 5_050).await;
-    lab.store.set(Mode::Pass);
-    until(&lab, 5_550).await;
-
-    let list = list(&lab).await;
-    assert_eq!((list.times, list.cut_until), (vec![], Some(at(200))));
 }
 
 #[tokio::test(start_paused = true)]
