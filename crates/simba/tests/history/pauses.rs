@@ -51,7 +51,7 @@ async fn many_reasons_never_outgrow_the_record() {
     }
 
     let reason = record(&a, "job").await.pause.unwrap().reason.unwrap();
-    assert!(reason.starts_with("<0") && reason.ends_with("199>"), "{reason:?}");
+    assert!(reason.starts_with("<0") && reason.contains("...; <199") && reason.matches('<').count() == 2, "{reason:?}");
 }
 
 #[tokio::test(start_paused = true)]

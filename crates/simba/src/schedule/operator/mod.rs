@@ -7,5 +7,7 @@ pub(super) mod difference;
 pub(super) mod listing;
 pub(super) mod mark_done;
 pub(super) mod preview;
+mod record;
 pub(super) mod repair;
 pub(super) mod trigger;
+mod view;

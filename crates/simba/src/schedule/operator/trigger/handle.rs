@@ -1,31 +1,34 @@
-//! What a trigger asks for, and the reads that all kinds of request share.
+//! What a trigger asks for, and how it explains that nothing ran.
 
-use std::time::Duration;
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
-use simba_backend::{FencingToken, LeaseName, Owner, PlannedInstant};
-use simba_core::Instant;
+use simba_backend::{FencingToken, LeaseName, PlannedInstant};
+use simba_core::{Instant, job::Wanted};
 
-use super::error::{NotStarted, TriggerError};
+use super::{
+    error::{NotStarted, TriggerError},
+    request::Ticket,
+};
 use crate::{
     client::Simba,
     error::Error,
     schedule::{
         operator::{
             listing::ScheduleRecord,
-            repair::{self, Refused},
+            record::Terms,
+            repair::{Refusal, Refused, Repair},
         },
-        stored::{
-            backfill::{Backfill, Backfills},
-            repair::{Refusal, RepairPrecondition},
-            trigger_register::{Request, RequestRegister, RequestState},
-        },
+        record::Job,
     },
 };
 
 /// How often the sender reads its request: prompt for a person, and few calls for the store.
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The first polls for a past time are quicker, because a bulk repair waits for each of its runs.
+/// The first polls are quicker, because many runs are short.
 const FIRST_POLL: Duration = Duration::from_millis(25);
 
 impl Simba {
@@ -62,8 +65,7 @@ impl Simba {
     pub fn trigger(&self, schedule: &str) -> Result<Trigger, Error> {
         self.shared().check()?;
         let schedule = LeaseName::new(schedule)?;
-        let register = RequestRegister::new(self, &schedule)?;
-        Ok(Trigger { client: self.clone(), schedule, register, backfill: None })
+        Ok(Trigger { client: self.clone(), schedule, runs: Runs::Now, by: None, ticket: Arc::default() })
     }
 }
 
@@ -73,19 +75,45 @@ impl Simba {
 pub struct Trigger {
     pub(super) client: Simba,
     pub(super) schedule: LeaseName,
-    pub(super) register: RequestRegister,
-    pub(super) backfill: Option<Backfill>,
+    pub(super) runs: Runs,
+    pub(super) by: Option<String>,
+    /// The latest request of this trigger and its clones.
+    pub(super) ticket: Arc<Mutex<Option<Ticket>>>,
+}
+
+/// What a trigger asks for.
+#[derive(Clone, Debug)]
+pub(super) enum Runs {
+    Now,
+    Backfill(PlannedInstant),
+    /// With its first time.
+    Repair(PlannedInstant, Repair),
+}
+
+impl Runs {
+    pub(super) const fn first_time(&self) -> Option<PlannedInstant> {
+        match self {
+            Self::Now => None,
+            Self::Backfill(time) | Self::Repair(time, _) => Some(*time),
+        }
+    }
 }
 
 impl Trigger {
+    /// Sets who asks for the run, which the history shows. The first 100 bytes are kept.
+    pub fn by(mut self, operator: &str) -> Self {
+        self.by = Some(operator.to_owned());
+        self
+    }
+
     /// Asks for a run for a past time: [`Tick::planned`](crate::schedule::Tick::planned) is that time. If
     /// it succeeds, Simba does not catch up on that run. Each such request gets a run of its own, even if
     /// the time has succeeded before, so use [`repair`](Self::repair) for a failed time.
     ///
     /// # Errors
-    /// [`TriggerError::NotPast`], and [`Error::System`] if the system has no random bytes.
+    /// [`TriggerError::NotPast`].
     pub fn at(self, scheduled: PlannedInstant) -> Result<Self, TriggerError> {
-        self.for_past_time(scheduled, None)
+        self.for_past_time(Runs::Backfill(scheduled))
     }
 
     /// Like [`at`](Self::at), but safe to repeat. The leader runs the time only if it is
@@ -111,73 +139,92 @@ impl Trigger {
     /// # Errors
     /// As for [`at`](Self::at).
     pub fn repair(self, job: &ScheduleRecord, scheduled: PlannedInstant) -> Result<Self, TriggerError> {
-        let seen = repair::seen(job, &job.owed_list(self.client.shared().clock.wall()), scheduled);
-        self.for_past_time(scheduled, Some(seen))
+        let repair = Repair::of_time(job, scheduled, self.client.shared().clock.wall());
+        self.for_past_time(Runs::Repair(scheduled, repair))
+    }
+
+    /// Repairs the owed times in a range that need no decision, oldest first, until a failure or a pause. It
+    /// is one request, which continues without its sender after the first run. Follow it with
+    /// [`start_of`](Self::start_of).
+    #[doc(hidden)]
+    pub fn repair_all(mut self, job: &ScheduleRecord, times: &[PlannedInstant], with_paused: bool) -> Self {
+        let first = times.first().copied().unwrap_or_default();
+        let last = times.last().copied().unwrap_or_default();
+        self.runs = Runs::Repair(first, Repair::of_range(job, last, with_paused));
+        self.ticket = Arc::default();
+        self
     }
 
     /// Call this after [`repair`](Self::repair), to also refuse a time that a manual run for the present has
     /// [cleared](crate::schedule::OwedList::cleared). That run may have done its work. The reason is then
     /// [`Refusal::Cleared`]. It has no effect on other triggers.
     pub fn unless_cleared(mut self) -> Self {
-        if let Some(Backfill { repair: Some(seen), .. }) = &mut self.backfill {
-            seen.is_cleared = false;
+        if let Runs::Repair(_, repair) = &mut self.runs {
+            repair.if_cleared = false;
         }
         self
     }
 
-    fn for_past_time(
-        mut self,
-        scheduled: PlannedInstant,
-        repair: Option<RepairPrecondition>,
-    ) -> Result<Self, TriggerError> {
-        if scheduled > self.client.shared().clock.wall() {
+    fn for_past_time(self, runs: Runs) -> Result<Self, TriggerError> {
+        if runs.first_time() > Some(self.client.shared().clock.wall()) {
             return Err(TriggerError::NotPast { schedule: self.schedule });
         }
-
-        let id = getrandom::u64()
-            .map_err(|error| Error::System { what: "random bytes", why: error.to_string().into() })?;
-        self.backfill = Some(Backfill { id, scheduled, repair });
-        Ok(self)
+        Ok(Self { runs, ticket: Arc::default(), ..self })
     }
 
-    pub(super) fn backfills(&self) -> Backfills {
-        Backfills::new(&self.client, &self.schedule)
+    /// Why this time must not run, by the viewed record. Only a repair is ever refused.
+    pub(super) fn refusal(
+        &self,
+        job: &Job,
+        ended: Option<FencingToken>,
+        time: Option<PlannedInstant>,
+    ) -> Option<Refusal> {
+        let Runs::Repair(_, repair) = &self.runs else { return None };
+        repair.refusal(job, ended, time?)
     }
 
-    /// Sleeps until the next poll of a wait that has begun at this time.
-    pub(super) async fn sleep_until_poll(&self, began: Instant) {
-        let waited = self.client.now().saturating_since(began);
-        self.client.shared().sleep_on_clock((waited / 2).clamp(FIRST_POLL, POLL_INTERVAL)).await;
-    }
-
-    /// Reads the last request. If it has ended, waits until its senders have read that too.
-    pub(super) async fn read_after_others(&self, limit: Duration) -> Result<Option<Request>, Error> {
-        let last = self.register.read().await?;
-        if last.is_some_and(|last| matches!(last.progress, RequestState::Ended(_))) {
-            self.client.shared().sleep_on_clock((POLL_INTERVAL * 2).min(limit)).await;
+    /// The request that begins with this time, unless it is refused.
+    pub(super) fn wanted(
+        &self,
+        job: &Job,
+        ended: Option<FencingToken>,
+        time: Option<PlannedInstant>,
+    ) -> Option<Wanted> {
+        match &self.runs {
+            Runs::Now => Some(Wanted::Trigger),
+            Runs::Backfill(time) => Some(Wanted::Backfill(*time)),
+            Runs::Repair(..) if self.refusal(job, ended, time).is_some() => None,
+            Runs::Repair(_, repair) => Some(repair.wanted(job, time?)),
         }
-        Ok(last)
     }
 
-    pub(super) async fn leader(&self) -> Result<Option<(FencingToken, Owner)>, Error> {
-        let record = self.client.inspect().who(self.schedule.as_str()).await?;
-        Ok(record.and_then(|record| record.held.map(|held| (record.token, (*held.owner).clone()))))
+    /// Sleeps until the next poll of a wait that has begun at this time, or until its deadline.
+    pub(super) async fn sleep_until_poll(&self, began: Instant, deadline: Option<Instant>) {
+        let now = self.client.now();
+        let interval = (now.saturating_since(began) / 2).clamp(FIRST_POLL, POLL_INTERVAL);
+        let left = deadline.map_or(interval, |deadline| deadline.saturating_since(now));
+        self.client.shared().sleep_on_clock(interval.min(left)).await;
     }
 
     pub(super) fn lost(&self) -> TriggerError {
         TriggerError::Lost { schedule: self.schedule.clone() }
     }
 
-    pub(super) async fn refused(&self, request: Backfill, reason: Refusal) -> TriggerError {
+    pub(super) async fn refused(&self, time: Option<PlannedInstant>, reason: Refusal) -> TriggerError {
+        // If the store has lost the end of that attempt, an idle leader must notice.
+        if reason == Refusal::Running {
+            drop(self.client.inspect().wake_leader(&self.schedule).await);
+        }
+
         let now = self.client.shared().clock.wall();
         match self.client.inspect().existing(self.schedule.as_str()).await {
-            Ok(job) => TriggerError::Refused(Box::new(Refused::new(&job, request.scheduled, reason, now))),
+            Ok(job) => TriggerError::Refused(Box::new(Refused::new(&job, time.unwrap_or(now), reason, now))),
             Err(error) => error.into(),
         }
     }
 
     pub(super) async fn reason(&self, waited: Duration) -> Result<NotStarted, TriggerError> {
-        let leader = self.leader().await?;
+        let leader = Terms::read(&self.client.inspect(), &self.schedule).await?.leader;
         let records = self.client.inspect().schedule(self.schedule.as_str()).await?;
         let is_running = records.as_ref().is_some_and(ScheduleRecord::is_running);
         let waiting = records.as_ref().and_then(|records| records.history.waiting().cloned());
