@@ -1,8 +1,8 @@
 //! Repairs or marks the owed runs of a job up to a time, oldest first, as `simba repair NAME` and
 //! `simba mark-done --until` do.
 //!
-//! A range can take hours, so it runs in the background, and the job's page shows its progress. If this
-//! process exits, the remaining runs stay owed.
+//! The repairs are one request, which the leader works through even if this process exits. They can take
+//! hours, so a background task follows them, and the job's page shows the progress.
 
 use std::{collections::BTreeMap, error::Error, sync::Arc, time::Duration};
 
@@ -16,7 +16,7 @@ use simba::{
 use crate::{
     dialog::{Dialog, last_attempt},
     overview::JobState,
-    view::{count, times_in_words},
+    view::count,
 };
 
 /// How long a repair waits for the leader before it looks for a new pause.
@@ -42,6 +42,7 @@ pub(crate) struct Range {
     /// The reason of the marks. `None` for repairs.
     reason: Option<String>,
     times: Vec<PlannedInstant>,
+    with_paused: bool,
     pub(crate) until: PlannedInstant,
     pub(crate) is_empty: bool,
     pub(crate) dialog: Dialog,
@@ -86,14 +87,9 @@ impl Range {
         if let Some(cut) = cut {
             note += &format!(" This also marks the unlisted runs up to {}.", job.time(cut));
         }
-        let dropped = if reason.is_some() { job.record.dropped_by_marks(&times, now) } else { Vec::new() };
-        if !dropped.is_empty() {
-            let dropped = times_in_words(&dropped, |at| job.time(at));
-            note += &format!(" These unmarked runs will drop off the owed list: {dropped}.");
-        }
 
         let is_empty = times.is_empty() && cut.is_none();
-        Self { dialog: Dialog::new(&job, note), job, reason, times, until, is_empty }
+        Self { dialog: Dialog::new(&job, note), job, reason, times, with_paused, until, is_empty }
     }
 
     /// Returns `false` if this process is already working on a range of the job.
@@ -130,48 +126,71 @@ impl Range {
 
     async fn settle(&self, store: &Inspector, by: &str, mut step: impl FnMut()) -> Result<(), Stop> {
         if let Some(reason) = &self.reason {
-            for time in &self.times {
-                store.mark_done(self.job.name.as_str(), *time, reason, by).await?;
-                step();
-            }
-            return Ok(store.mark_unlisted(&self.job.name, self.until).await?);
+            let range = PlannedInstant::default()..=self.until;
+            let job = store.existing(self.job.name.as_str()).await?;
+            store.mark_range(&job, range, reason, by).await?;
+            self.times.iter().for_each(|_| step());
+            return Ok(());
         }
 
         let (client, is_temporary) = store.client()?;
-        let repairs = async {
-            for time in &self.times {
-                self.repair(&client, *time).await?;
-                step();
-            }
-            Ok(())
-        };
-        let result = repairs.await;
+        let result = self.repair(&client, by, step).await;
         if is_temporary {
             client.close().await;
         }
         result
     }
 
-    /// Returns when this time has succeeded, whoever has run it.
-    async fn repair(&self, client: &Simba, time: PlannedInstant) -> Result<(), Stop> {
-        let name = self.job.name.as_str();
-        let store = client.inspect();
-        loop {
-            // A pause that the operator has not seen means that somebody wants the repairs to stop.
-            let pause = JobState::new(&store.existing(name).await?, store.wall_clock()).pause_in_words;
-            if !pause.is_empty() && pause != self.dialog.pause {
-                return Err(pause.trim_end_matches('.').replacen("The", "the", 1).into());
-            }
+    /// Returns when all times have succeeded, whoever has run them.
+    async fn repair(&self, client: &Simba, by: &str, mut step: impl FnMut()) -> Result<(), Stop> {
+        let mut rest = self.times.as_slice();
+        'request: loop {
+            self.refuse_new_pause(client).await?;
+            let trigger = client.trigger(self.job.name.as_str())?.by(by);
+            let trigger = trigger.repair_all(&self.job.record, rest, self.with_paused);
 
-            let trigger = client.trigger(name)?.repair(&self.job.record, time)?;
-            return match trigger.outcome(trigger.start(LEADER_TIMEOUT).await).await {
-                Ok(RunEnd::Succeeded) => Ok(()),
-                Ok(_) => Err(format!("the run for {} did not succeed", self.job.exact_time(time)).into()),
-                Err(TriggerError::Refused(refused)) if refused.reason == Refusal::Succeeded => Ok(()),
-                Err(TriggerError::NotStarted(why)) if why.is_running || why.waiting.is_some() => continue,
-                Err(error) => Err(error.into()),
-            };
+            while let [time, later @ ..] = rest {
+                let stop: Stop = match trigger.outcome(trigger.start_of(*time, LEADER_TIMEOUT).await).await {
+                    Err(TriggerError::NotStarted(why)) if why.is_running || why.waiting.is_some() => {
+                        continue 'request;
+                    }
+                    end if has_succeeded(&end) => {
+                        rest = later;
+                        step();
+                        continue;
+                    }
+                    Ok(_) => format!("the run for {} did not succeed", self.job.exact_time(*time)).into(),
+                    Err(paused @ TriggerError::Paused { .. }) => {
+                        self.refuse_new_pause(client).await?;
+                        paused.into()
+                    }
+                    Err(error) => error.into(),
+                };
+
+                trigger.withdraw().await?;
+                return Err(stop);
+            }
+            return Ok(());
         }
+    }
+
+    /// A pause that the operator has not seen means that somebody wants the repairs to stop.
+    async fn refuse_new_pause(&self, client: &Simba) -> Result<(), Stop> {
+        let store = client.inspect();
+        let job = JobState::new(&store.existing(self.job.name.as_str()).await?, store.wall_clock());
+
+        let pause = job.pause_in_words;
+        if pause.is_empty() || pause == self.dialog.pause {
+            return Ok(());
+        }
+        Err(pause.trim_end_matches('.').replacen("The", "the", 1).into())
+    }
+}
+
+fn has_succeeded(end: &Result<RunEnd, TriggerError>) -> bool {
+    match end {
+        Err(TriggerError::Refused(refused)) => refused.reason == Refusal::Succeeded,
+        end => *end == Ok(RunEnd::Succeeded),
     }
 }
 

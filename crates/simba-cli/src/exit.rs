@@ -124,7 +124,7 @@ impl From<simba::Error> for Exit {
                 "this store does not support keyed locks; remove --key and use a bounded set of names, or use another store",
             ),
             simba::Error::Record(_) => Self::new(UNAVAILABLE, error.to_string()),
-            simba::Error::StillLed { .. } => Self::new(BUSY, error.to_string()),
+            simba::Error::StillLed { .. } | simba::Error::Unconverted(_) => Self::new(BUSY, error.to_string()),
             simba::Error::SlotsDiffer { .. } => Self::new(CONFIG, error.to_string()),
             simba::Error::System { .. } => Self::new(INTERNAL, error.to_string()),
             _ => Self::bug(error),

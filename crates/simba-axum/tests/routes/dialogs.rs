@@ -1,7 +1,6 @@
 //! Each dialog against each change that a colleague can make, and the dialogs for ranges.
 
 use std::{
-    future::pending,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -62,8 +61,8 @@ impl Desk {
                 return Err("no disk");
             }
             job.runs.lock().push(instant(tick.planned_instant()));
-            if job.hangs.load(Ordering::Relaxed) {
-                pending::<()>().await;
+            while job.hangs.load(Ordering::Relaxed) {
+                tokio::time::sleep(Duration::from_millis(10)).await;
             }
             if job.is_fixed.load(Ordering::Relaxed) { Ok(()) } else { Err("no disk") }
         });
@@ -253,11 +252,13 @@ async fn a_range_settles_the_runs_up_to_its_end_and_stops_at_a_failure() {
 async fn a_new_pause_stops_a_range_and_a_second_range_is_refused() {
     let desk = Desk::owing(2).await;
     desk.job.is_fixed.store(true, Ordering::Relaxed);
+    desk.job.hangs.store(true, Ordering::Relaxed);
     desk.pause("for the repair").await;
 
     assert_eq!(desk.post("repair-range", &desk.open("repair-range").await).await.0, 200);
     assert_eq!(desk.post("repair-range", &json!({})).await.0, 409);
     desk.pause("wrong amounts").await;
+    desk.job.hangs.store(false, Ordering::Relaxed);
 
     let outcome = desk.range("failed").await;
     assert!(outcome.contains("repaired 1 of 2 runs") && outcome.ends_with("wrong amounts"), "{outcome}");

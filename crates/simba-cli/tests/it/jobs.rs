@@ -102,7 +102,7 @@ fn a_record_that_was_edited_manually_hides_no_job_and_can_be_retired() {
 
     for content in ["''", "'edited'", "x'ff'"] {
         edit(&format!(
-            "update simba_record set content = {content} where kind = 'history' and name = 'broken'"
+            "update simba_record set content = {content} where kind = 'job' and name = 'broken'"
         ));
         assert_eq!(listed(), Some(2), "{content}");
 
@@ -117,18 +117,8 @@ fn a_record_that_was_edited_manually_hides_no_job_and_can_be_retired() {
 
     let retired = sandbox.run(&["retire", "broken"]);
     assert_eq!(retired.code, Some(0), "{retired:?}");
-    assert!(retired.err.contains("the history is unreadable"), "{retired:?}");
+    assert!(retired.err.contains("was unreadable"), "{retired:?}");
     assert_eq!(listed(), Some(1));
-
-    edit("update simba_fire set planned_ms = -1 where name = 'broken'");
-    let jobs = sandbox.run(&["jobs"]);
-    assert!(jobs.out.contains("sound") && jobs.err.contains("the last claim of broken"), "{jobs:?}");
-
-    edit("update simba_fire set planned_ms = 1 where name = 'broken'");
-    edit("update simba_fire set planned_ms = -1 where name = 'sound'");
-    let retired = sandbox.run(&["retire", "sound"]);
-    assert_eq!(retired.code, Some(0), "{retired:?}");
-    assert_eq!(listed(), Some(0));
 }
 
 /// Leaves a job without a leader, and returns the scheduled time of a run that has failed.
@@ -149,22 +139,19 @@ fn failed_time(sandbox: &CliSandbox) -> String {
 }
 
 #[test]
-fn a_mark_warns_once_and_keeps_a_copy_before_it_replaces_an_unreadable_history() {
+fn a_mark_leaves_an_unreadable_record_to_the_next_leader() {
     let sandbox = CliSandbox::new();
     let time = failed_time(&sandbox);
-    let cut =
-        "update simba_record set content = substr(content, 1, length(content) - 1) where kind = 'history'";
+    let cut = "update simba_record set content = substr(content, 1, length(content) - 1) where kind = 'job'";
     assert_eq!(sandbox.open_database().execute(cut, []), Ok(1));
 
-    let mark = || sandbox.run(&["mark-done", "job", "--at", &time, "--reason", "paid"]).err;
-    let err = mark();
-    assert_eq!(err.matches("the history is unreadable").count(), 1, "{err}");
-    assert!(err.contains(&format!("{time} failed")) && !err.contains("code 3"), "{err}");
-    assert!(!mark().contains("the history is unreadable"));
-
-    let copies = "select count(*) from simba_record where kind = 'damaged' and content like '%code 3%'";
-    assert_eq!(sandbox.open_database().query_row(copies, [], |row| row.get(0)), Ok(1));
+    let marked = sandbox.run(&["mark-done", "job", "--at", &time, "--reason", "paid"]);
+    assert!(marked.code == Some(69) && marked.err.contains("start a node with this job"), "{marked:?}");
     assert!(sandbox.run(&["jobs", "--check"]).err.contains("unreadable"));
+
+    assert_eq!(sandbox.run(&["retire", "job"]).code, Some(0));
+    let copies = "select count(*) from simba_record where kind = 'damaged' and content like '%\"exit_code\":3%'";
+    assert_eq!(sandbox.open_database().query_row(copies, [], |row| row.get(0)), Ok(1));
 }
 
 #[test]
@@ -174,7 +161,8 @@ fn a_repair_that_did_not_finish_advises_the_repair_and_never_a_trigger() {
     let repair = |timeout| ["repair", "job", "--at", time.as_str(), "--timeout", timeout];
     let unled = sandbox.run(&repair("1s"));
 
-    let command = "touch began; exec sleep 600";
+    // The new leader may first catch up on a time of the former schedule.
+    let command = r#"[ "$SIMBA_BY_HAND" = 1 ] || exit 0; touch began; exec sleep 600"#;
     let host =
         sandbox.spawn(&["every", "job", "--cron", "0 3 1 1 *", LONG_LEASE, OFTEN, NO_GRACE, "-c", command]);
     let lost = sandbox.spawn(&repair("60s"));

@@ -10,13 +10,19 @@ fn restored(sandbox: &CliSandbox) -> Vec<String> {
     until("the plan", || (sandbox.run(&["history", "job", "--owed"]).code == Some(0)).then_some(()));
     job.end();
 
-    let forget = format!(
-        "delete from simba_fire where name = 'job'; \
-         update simba_record set content = '1 ' || json_set(substr(content, 3), '$.runs', json('[]'), \
-            '$.plan.since_ms', (unixepoch() - 300 * {HOUR}) * 1000) where kind = 'history'"
-    );
-    sandbox.open_database().execute_batch(&forget).unwrap();
+    for field in ["since", "cursor", "floor"] {
+        set(sandbox, field, &format!("unixepoch() - 300 * {HOUR}"));
+    }
     owed(sandbox)
+}
+
+/// Sets a time in the job's record. `seconds` is an SQL expression.
+fn set(sandbox: &CliSandbox, field: &str, seconds: &str) {
+    let update = format!(
+        "update simba_record set content = substr(content, 1, 2) \
+            || json_set(substr(content, 3), '$.job.{field}', ({seconds}) * 1000) where kind = 'job'"
+    );
+    assert_eq!(sandbox.open_database().execute(&update, []), Ok(1));
 }
 
 fn owed(sandbox: &CliSandbox) -> Vec<String> {
@@ -35,7 +41,6 @@ fn a_range_is_listed_first_and_includes_both_ends() {
 
     let unconfirmed = mark(&sandbox, &["--from", &times[1], "--until", &times[3]]);
     assert_eq!((unconfirmed.code, unconfirmed.out.matches("due").count()), (Some(64), 3), "{unconfirmed:?}");
-    assert!(!unconfirmed.err.contains("drop off"), "{unconfirmed:?}");
     for wrong in [
         &["--yes"][..],
         &["--yes", "--from", &times[1]],
@@ -56,28 +61,20 @@ fn a_range_is_listed_first_and_includes_both_ends() {
 }
 
 #[test]
-fn a_long_range_names_the_unmarked_runs_that_it_pushes_off_the_list() {
+fn a_long_range_leaves_the_unmarked_runs_on_the_list() {
     let sandbox = CliSandbox::new();
     let times = restored(&sandbox);
-    let named = format!("themselves: {}, {};", times[0], times[1]);
 
-    // With 250 marks, only the next runs would push them off.
-    for (last, is_named) in [(250, false), (251, true), (289, true)] {
-        let asked = mark(&sandbox, &["--from", &times[2], "--until", &times[last]]);
-        assert_eq!(asked.err.contains(&named), is_named, "{last}: {}", asked.err);
-    }
+    let marked = mark(&sandbox, &["--from", &times[2], "--until", &times[289], "--yes", "--json"]);
+    assert_eq!((marked.code, marked.out.matches("\"was_owed\":true").count()), (Some(0), 288), "{marked:?}");
+    assert!(owed(&sandbox).starts_with(&[&times[..2], &times[290..]].concat()));
 }
 
 #[test]
 fn a_cut_list_fails_the_check_until_a_range_covers_the_cut_and_every_earlier_run() {
     let sandbox = CliSandbox::new();
     let times = restored(&sandbox);
-    let cut = format!(
-        "update simba_record set content = '1 ' || json_set(substr(content, 3), '$.archive', \
-            json_object('cut_ms', unixepoch('{}') * 1000)) where kind = 'history'",
-        times[2]
-    );
-    sandbox.open_database().execute_batch(&cut).unwrap();
+    set(&sandbox, "cut", &format!("unixepoch('{}')", times[2]));
     let advice = format!("simba mark-done job --until {}", times[2]);
     let is_cut = || {
         let check = sandbox.run(&["jobs", "--check", "--owed"]);
@@ -98,7 +95,7 @@ fn a_cut_list_fails_the_check_until_a_range_covers_the_cut_and_every_earlier_run
 }
 
 #[test]
-fn a_range_stops_at_a_run_in_progress() {
+fn a_range_with_a_run_in_progress_marks_nothing() {
     let sandbox = CliSandbox::new();
     let job = sandbox.spawn(&[
         "every",
@@ -117,8 +114,8 @@ fn a_range_stops_at_a_run_in_progress() {
 
     let last = times.last().unwrap();
     let stopped = mark(&sandbox, &["--from", &times[0], "--until", last, "--yes"]);
-    assert!(stopped.code == Some(75) && stopped.err.contains("stopped at"), "{stopped:?}");
-    assert!(owed(&sandbox).contains(last));
+    assert!(stopped.code == Some(75) && stopped.err.contains("it is in progress"), "{stopped:?}");
+    assert!(owed(&sandbox).starts_with(&times));
     job.end();
 }
 

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use rustix::process::Signal;
+
 use crate::{
     page::{address, request},
     sandbox::{CliSandbox, LONG_LEASE, NO_GRACE, OFTEN, Ran, Running, until},
@@ -178,12 +180,12 @@ fn an_interrupted_bulk_repair_names_the_untried_time_and_a_mark_names_its_failed
 
 /// Follows "A store that loses writes" in `docs/edge-cases/jobs.md`.
 #[test]
-fn a_step_down_frees_a_repair_that_waits_for_a_lost_result() {
+fn a_lost_result_of_a_repair_does_not_block_the_next() {
     let sandbox = CliSandbox::new();
     let (job, [first, second]) = owing_job(&sandbox);
     let repair = || sandbox.spawn(&["repair", "job", "--at", &first]);
     let shows_repair = |outcome: &str| {
-        let entry = format!("{outcome} (triggered manually)");
+        let entry = format!("{outcome} (repair");
         until(&entry, || sandbox.run(&["history", "job"]).out.contains(&entry).then_some(()));
     };
 
@@ -195,7 +197,7 @@ fn a_step_down_frees_a_repair_that_waits_for_a_lost_result() {
     let failing = repair();
     shows_repair("running");
     let file = sandbox.open_database();
-    file.execute_batch("create table backup as select * from simba_record where kind = 'history'").unwrap();
+    file.execute_batch("create table backup as select * from simba_record where kind = 'job'").unwrap();
 
     fs::remove_file(sandbox.path("slow")).unwrap();
     says(&failing.wait(), 3, "failed with code 3");
@@ -203,12 +205,7 @@ fn a_step_down_frees_a_repair_that_waits_for_a_lost_result() {
     file.execute_batch("replace into simba_record select * from backup").unwrap();
 
     fs::write(sandbox.path("fixed"), "").unwrap();
-    let waiting = repair();
-    waiting.until_it_says("waiting for its result");
-
-    says(&sandbox.run(&["step-down", "job", "--cooldown", "1s"]), 0, "has handed over");
-    says(&waiting.wait(), 1, "check what it has done before you try again");
-    shows_repair("interrupted");
+    says(&repair().wait(), 1, "check what it has done before you try again");
     assert_eq!(sandbox.read("tried"), format!("{second}\n{first}\n"));
 
     says(&repair().wait(), 0, "succeeded");
@@ -287,5 +284,23 @@ fn the_web_ui_logs_who_has_repaired_or_triggered_a_run() {
         server.until_it_says(&line);
     }
     server.end();
+    job.end();
+}
+
+#[test]
+fn a_bulk_repair_outlives_its_killed_command() {
+    let sandbox = CliSandbox::new();
+    let (job, [first, second]) = owing_job(&sandbox);
+    for file in ["fixed", "slow"] {
+        fs::write(sandbox.path(file), "").unwrap();
+    }
+
+    let repair = sandbox.spawn(&["repair", "job", "--yes"]);
+    repair.until_it_says("started for");
+    repair.signal(Signal::KILL);
+    repair.wait();
+    fs::remove_file(sandbox.path("slow")).unwrap();
+
+    until("both repairs", || (sandbox.read("tried") == format!("{first}\n{second}\n")).then_some(()));
     job.end();
 }

@@ -19,7 +19,7 @@ use simba::{
 
 use crate::{
     args::TargetArgs,
-    exit::{Exit, NO, USAGE},
+    exit::{BUSY, Exit, NO, USAGE},
     job::now,
     output::{self, log, shorten::list},
     screen::printable,
@@ -69,24 +69,36 @@ fn count_jobs(number: usize) -> String {
 
 /// The jobs for which a command has failed.
 #[derive(Default)]
-struct Failures(Vec<LeaseName>);
+struct Failures {
+    names: Vec<LeaseName>,
+    /// How many of them are unconverted.
+    unconverted: usize,
+}
 
 impl Failures {
     fn add(&mut self, name: &LeaseName, exit: &Exit) {
         if !exit.message.is_empty() {
             log::error(&format!("\"{name}\": {}", exit.message), exit.code);
         }
-        self.0.push(name.clone());
+        self.names.push(name.clone());
+    }
+
+    /// Returns whether a command can change this job, and adds it otherwise.
+    fn admits(&mut self, job: &ScheduleRecord) -> bool {
+        let Err(error) = job.ensure_converted() else { return true };
+        self.add(&job.name, &error.into());
+        self.unconverted += 1;
+        false
     }
 
     fn finish(self, verb: &str) -> Result<ExitCode, Exit> {
-        if self.0.is_empty() {
+        if self.names.is_empty() {
             return Ok(ExitCode::SUCCESS);
         }
 
-        let jobs = format!("{}: {}", count_jobs(self.0.len()), list(&self.0));
+        let jobs = format!("{}: {}", count_jobs(self.names.len()), list(&self.names));
         Err(Exit::new(
-            NO,
+            if self.unconverted == self.names.len() { BUSY } else { NO },
             format!("failed to {verb} {jobs}; check the messages above, then repeat this command"),
         ))
     }

@@ -15,8 +15,7 @@ use crate::{
     args::TriggerArgs,
     command::{
         confirm::Confirm,
-        repair::{row, times_to_repair},
-        trigger::{Request, report_stop},
+        repair::{Stop, repair_all, row, times_to_repair},
     },
     exit::Exit,
     job::now,
@@ -41,8 +40,9 @@ pub(crate) fn repair(settings: &Settings, args: &TriggerArgs, format: Format) ->
         let mut failures = Failures::default();
         let mut owing = Vec::new();
         for job in jobs {
-            match times_to_repair(&job) {
+            match times_to_repair(&job, args) {
                 Ok(times) if times.is_empty() => {}
+                Ok(_) if !failures.admits(&job) => {}
                 Ok(times) => owing.push((job, times)),
                 Err(exit) => failures.add(&job.name, &exit),
             }
@@ -119,24 +119,19 @@ impl Repairs<'_> {
 
     async fn repair_job(&self, job: &ScheduleRecord, times: &[OwedTime]) -> Result<(), Exit> {
         let mut signals = Signals::relayed(self.relay.subscribe());
-        let times: Vec<_> = times.iter().map(|time| Some(time.scheduled)).collect();
-
-        for (index, time) in times.iter().enumerate() {
-            if let Some(signal) = self.stopped_by.get() {
-                return Err(Exit::by_signal(signal));
-            }
-            if skip_if_paused(&self.client.inspect().existing(job.name.as_str()).await?) {
-                break;
-            }
-
-            let request = Request { job, args: self.args, time: *time, waits: true, format: self.format };
-            let code = request.send(self.client, &mut signals).await;
-            if !matches!(code, Ok(0)) {
-                report_stop(job, &times[index..]);
-                // The request has explained its exit code.
-                return Err(Exit::new(code?, ""));
-            }
+        if let Some(signal) = self.stopped_by.get() {
+            return Err(Exit::by_signal(signal));
         }
-        Ok(())
+
+        let times = Vec::from_iter(times.iter().map(|time| time.scheduled));
+        match repair_all(self.client, job, &times, self.args, self.format, &mut signals).await {
+            Ok(()) => Ok(()),
+            Err(Stop::Paused(exit)) => {
+                let job = self.client.inspect().existing(job.name.as_str()).await?;
+                if skip_if_paused(&job) { Ok(()) } else { Err(exit) }
+            }
+            Err(Stop::Run(code)) => Err(Exit::new(code, "")),
+            Err(Stop::Error(exit)) => Err(exit),
+        }
     }
 }
