@@ -101,9 +101,7 @@ fn a_record_that_was_edited_manually_hides_no_job_and_can_be_retired() {
     let listed = || sandbox.run(&["jobs", "--json"]).json()["jobs"].as_array().map(Vec::len);
 
     for content in ["''", "'edited'", "x'ff'"] {
-        edit(&format!(
-            "update simba_record set content = {content} where kind = 'job' and name = 'broken'"
-        ));
+        edit(&format!("update simba_record set content = {content} where kind = 'job' and name = 'broken'"));
         assert_eq!(listed(), Some(2), "{content}");
 
         let one = sandbox.run(&["history", "broken", "--owed"]);
@@ -150,7 +148,8 @@ fn a_mark_leaves_an_unreadable_record_to_the_next_leader() {
     assert!(sandbox.run(&["jobs", "--check"]).err.contains("unreadable"));
 
     assert_eq!(sandbox.run(&["retire", "job"]).code, Some(0));
-    let copies = "select count(*) from simba_record where kind = 'damaged' and content like '%\"exit_code\":3%'";
+    let copies =
+        "select count(*) from simba_record where kind = 'damaged' and content like '%\"exit_code\":3%'";
     assert_eq!(sandbox.open_database().query_row(copies, [], |row| row.get(0)), Ok(1));
 }
 
