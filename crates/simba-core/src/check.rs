@@ -30,7 +30,10 @@ impl Engine {
             if needs_session && !matches!(self.session, Session::Live(_)) {
                 return Err(format!("{name} is {phase:?} without a session"));
             }
-            if matches!(phase, Phase::Parked) && matches!(self.session, Session::Live(_)) {
+            if matches!(phase, Phase::Parked)
+                && matches!(self.session, Session::Live(_))
+                && !self.is_gate_closed(index)
+            {
                 return Err(format!("{name} is parked although there is a session"));
             }
 

@@ -18,6 +18,7 @@ use crate::{
     swarm::{Fault, Kind, Options},
 };
 
+mod agenda;
 mod chaos;
 mod driver;
 mod etcd;

@@ -144,14 +144,12 @@ fn main() -> ExitCode {
                         | "failing-stops"
                         | "outcomes"
                         | "record"
-                        | "conversion"
                 )
             }) =>
         {
             let test = match rest[0].as_str() {
                 "jobs" => "no_run_vanish",
                 "record" => "every_event_and_break_no_rule",
-                "conversion" => "worlds_convert_whole",
                 "months" => "worlds_of_a_month",
                 "sets" => "replicas_that_disagree",
                 "failing-stops" => "failing_stops::work_that",

@@ -32,7 +32,7 @@ pub(crate) struct EveryArgs {
     /// With --cron: the time zone of the expression, such as Europe/Berlin.
     #[arg(long, value_name = "ZONE", conflicts_with_all = ["every", "after"], default_value = "UTC")]
     pub(crate) tz: String,
-    /// Run with this fixed delay after the previous run finishes. Runs are not claimed in the store. A new
+    /// Run with this fixed delay after the previous run finishes. A new
     /// leader counts the delay from the end of the last recorded run.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) after: Option<Duration>,

@@ -69,16 +69,6 @@ impl Job {
             && self.launch() == other.launch()
     }
 
-    /// Whether a run of the one may be retried with the other's command. The library keeps these settings
-    /// until the run is over.
-    fn shares_retries_with(&self, other: &Self) -> bool {
-        let rules = |job: &Self| {
-            let ScheduleOptions { lock, slots, retries, retry_delay, progress_timeout, .. } = &job.options;
-            (lock.clone(), *slots, *retries, *retry_delay, *progress_timeout)
-        };
-        self.when == other.when && rules(self) == rules(other)
-    }
-
     fn has_alerts(&self) -> bool {
         self.on_alert.is_some() || !self.mail_to.is_empty()
     }

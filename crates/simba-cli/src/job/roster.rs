@@ -70,8 +70,8 @@ impl Starter for Runners {
         Ok(handle)
     }
 
-    fn replace(&self, handle: &JobHandle, former: &Arc<Job>, job: &Arc<Job>) -> Result<(), Exit> {
-        handle.replace(job, former.shares_retries_with(job))
+    fn replace(&self, handle: &JobHandle, job: &Arc<Job>) -> Result<(), Exit> {
+        handle.replace(job)
     }
 
     fn stop_after_run(&self, handle: &JobHandle) {

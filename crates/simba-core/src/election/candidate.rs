@@ -53,7 +53,8 @@ use crate::{
 impl Engine {
     /// Lets an election contend: now if there is a session, or else once there is one.
     pub(crate) fn contend(&mut self, index: u32) {
-        let phase = if self.live().is_some() { Phase::Waiting { at: self.now } } else { Phase::Parked };
+        let may_try = self.live().is_some() && !self.is_gate_closed(index);
+        let phase = if may_try { Phase::Waiting { at: self.now } } else { Phase::Parked };
         self.elections.set_phase(index, phase);
     }
 

@@ -7,6 +7,7 @@
 pub(crate) mod blocked;
 pub(crate) mod candidate;
 pub(crate) mod floor;
+pub(crate) mod gate;
 pub(crate) mod handover;
 pub(crate) mod name_index;
 pub(crate) mod name_key;
@@ -74,7 +75,7 @@ impl core::error::Error for StartError {}
 
 /// What one election is doing.
 pub(crate) enum Phase {
-    /// Wants the lease, but there is no session.
+    /// Wants the lease, but there is no session, or its [gate] is closed.
     Parked,
     /// Tries at this instant.
     Waiting { at: Instant },
@@ -215,6 +216,7 @@ pub(crate) struct Election {
     pub(crate) regressed: bool,
     /// A task waits for it; see [`Engine::set_urgent`](crate::Engine::set_urgent).
     pub(crate) is_urgent: bool,
+    pub(crate) gate: gate::Gate,
 }
 
 impl Election {
@@ -293,6 +295,7 @@ impl Elections {
             silent: false,
             regressed: false,
             is_urgent: false,
+            gate: gate::Gate::None,
         };
 
         let index = match self.free.pop() {

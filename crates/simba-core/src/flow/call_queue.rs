@@ -37,12 +37,10 @@ pub enum Kind {
     Leave,
     /// Reads the owners of leases, for standbys.
     ReadOwners,
-    /// Claims a run, or writes a count.
+    /// Writes a count, as a claim.
     Claim,
     /// Reads the last claim, or a count.
     ReadClaim,
-    /// Marks a run as finished.
-    Finish,
     /// Reads records.
     ReadRecords,
     /// Writes a record.

@@ -6,7 +6,7 @@ use core::ops::RangeInclusive;
 use simba_backend::PlannedInstant;
 
 use super::{
-    AlertKind, Debt, Ending, Entry, Job, Kind, Outcome, Reason, Report, Retry, Run, Span, Spans,
+    AlertKind, AttemptId, Debt, Ending, Entry, Job, Kind, Outcome, Reason, Report, Retry, Run, Span, Spans,
     time::{ALWAYS, NEVER, Shift},
 };
 use crate::schedule::{
@@ -16,6 +16,13 @@ use crate::schedule::{
 
 /// The events of the node that has an attempt.
 impl<E: Expression> Job<E> {
+    pub(super) fn set_status(&mut self, attempt: AttemptId, note: &str) {
+        let is_shown = |run: &&mut Run<E>| run.attempt == attempt && run.retry.is_none() && !run.is_cancelled;
+        if let Some(run) = self.run.as_mut().filter(is_shown) {
+            run.report.note = Some(clipped(note, MAX_TEXT));
+        }
+    }
+
     pub(super) fn complete(&mut self, now: PlannedInstant, attempt: &Run<E>) {
         let Some(run) = self.running(attempt) else {
             return self.succeed_late(now, attempt, &Report::default());
@@ -32,22 +39,30 @@ impl<E: Expression> Job<E> {
         let Some(run) = self.running(attempt) else {
             if ending.outcome == Outcome::Succeeded {
                 self.succeed_late(now, attempt, &ending.report);
+            } else if ending.is_uncertain && attempt.kind != Kind::Trigger {
+                let owed = self.owed.take(attempt.scheduled..=attempt.scheduled);
+                self.owed.add(owed.relabelled(|debt| Debt { is_uncertain: true, ..debt }));
             }
+            self.log.add_details(attempt, ending);
             return;
         };
 
-        let cancellation = run.report.note.take();
+        let cancellation = run.report.note.take().filter(|_| run.is_cancelled);
         run.report = ending.report.clone();
         run.report.error = run.report.error.as_deref().map(|error| clipped(error, MAX_TEXT));
         cancellation.inspect(|note| run.report.add_note(note));
         run.is_uncertain |= ending.is_uncertain;
+        self.requests.note_exit_code(ending.exit_code);
 
         // The times that have passed during a scheduled run are missed, so they are entered before its end.
-        self.enter(now, ALWAYS);
+        self.enter_after_run(now, ending.at);
         if let Some(duration) = ending.report.duration.filter(|_| ending.outcome == Outcome::Succeeded) {
             self.health.note_duration(attempt, duration);
         }
         self.end_attempt(now, ending.outcome, ending.is_uncertain);
+        if !matches!(ending.outcome, Outcome::Interrupted | Outcome::Unstarted) {
+            self.log.leave_to_its_node(attempt);
+        }
     }
 
     /// The run, if this attempt is still in progress.
@@ -130,7 +145,7 @@ impl<E: Expression> Job<E> {
 
     /// Ends a run that has left `self.run`, and that no retry follows.
     pub(super) fn finish(&mut self, now: PlannedInstant, mut run: Run<E>, outcome: Outcome) {
-        self.log.add(Entry::of(&run, outcome.into()));
+        self.log.add_news(Entry::of(&run, outcome.into()));
         self.requests.finish(&run, outcome);
         self.health.idle_since = now;
         if self.first_unserved() != Some(run.scheduled) {
@@ -161,7 +176,7 @@ impl<E: Expression> Job<E> {
 
     fn restart(&mut self, now: PlannedInstant, run: Run<E>, limit: u32) {
         if run.restarts >= limit {
-            self.log.add(Entry::of_abandoned(&run));
+            self.log.add_news(Entry::of_abandoned(&run));
             return self.give_up(now, &run, Reason::Abandoned);
         }
 
@@ -186,14 +201,15 @@ impl<E: Expression> Job<E> {
 
     /// A failure alerts once until the job recovers.
     fn fail(&mut self, now: PlannedInstant, run: &Run<E>, reason: Reason) {
-        if self.health.failed.is_none() {
+        let is_final = !self.owed.within(run.scheduled..=run.scheduled).is_empty();
+        if self.health.failed.is_none() || (is_final && self.outbox.understates(run.scheduled)) {
             self.alert_failure(now, run, reason);
         }
         self.health.failed = self.health.failed.max(Some(run.scheduled));
         self.health.late = None;
     }
 
-    /// Manual runs alert separately from scheduled ones, and a repair alerts every time.
+    /// Manual runs alert separately from scheduled ones, and one for a past time alerts every time.
     fn fail_manually(&mut self, now: PlannedInstant, run: &Run<E>, reason: Reason) {
         if run.kind != Kind::Trigger {
             let owed = self.owed.take(run.scheduled..=run.scheduled);
@@ -203,14 +219,16 @@ impl<E: Expression> Job<E> {
         }
 
         if reason != Reason::Cancelled {
-            if run.kind == Kind::Repair || !self.health.has_failed_manually {
+            let reminds = |interval| self.outbox.is_silent_for(now, interval);
+            let is_reminder = self.plan.options.remind_after.is_some_and(reminds);
+            if run.kind != Kind::Trigger || !self.health.has_failed_manually || is_reminder {
                 self.alert_failure(now, run, reason);
             }
             self.health.has_failed_manually = true;
         }
     }
 
-    fn alert_failure(&mut self, now: PlannedInstant, run: &Run<E>, reason: Reason) {
+    pub(super) fn alert_failure(&mut self, now: PlannedInstant, run: &Run<E>, reason: Reason) {
         self.outbox.add(now, AlertKind::Failing, Some(run.scheduled), Some(Entry::of(run, reason.into())));
     }
 }

@@ -8,7 +8,7 @@ use core::{
 use simba_backend::PlannedInstant;
 
 use super::{
-    AlertKind, Debt, Job, Kind, Reason, Span, Spans,
+    AlertKind, Debt, Job, Kind, Reason, Span, Spans, Term,
     time::{ALWAYS, HOUR, NEVER, Shift},
 };
 use crate::schedule::{Expression, Missed, TOLERATED_SKEW, counterpart, is_at_most_daily};
@@ -19,6 +19,17 @@ impl<E: Expression> Job<E> {
     pub(super) fn enter(&mut self, now: PlannedInstant, awake_since: PlannedInstant) {
         let arrived = self.advance(now);
         self.admit(now, arrived, awake_since);
+    }
+
+    /// The same for the times that a leader has spent on a run, which `ended` then.
+    pub(super) fn enter_after_run(&mut self, now: PlannedInstant, ended: PlannedInstant) {
+        let mut arrived = self.advance_to(now, ended.min(now));
+
+        // An edit or a handover may have entered some during the run, when they were younger.
+        if let Some(run) = self.run.as_ref().filter(|run| run.kind == Kind::Scheduled) {
+            arrived.add(self.open.take(run.started.just_after()..=NEVER));
+        }
+        self.admit(now, arrived, ALWAYS);
     }
 
     /// The same for a new leader.
@@ -61,8 +72,8 @@ impl<E: Expression> Job<E> {
         }
     }
 
-    fn report_missed(&mut self, now: PlannedInstant, time: PlannedInstant) {
-        if self.health.failed.is_none() && self.health.late.is_none() {
+    pub(super) fn report_missed(&mut self, now: PlannedInstant, time: PlannedInstant) {
+        if self.health.late.is_none() {
             self.health.late = Some(time);
             self.outbox.add(now, AlertKind::Overdue, Some(time), None);
         }
@@ -137,6 +148,7 @@ impl<E: Expression> Job<E> {
     /// Takes back the times that a fast clock has only passed over. Those up to the floor stay entered.
     fn rewind(&mut self, now: PlannedInstant) {
         if self.cursor <= now.plus(TOLERATED_SKEW) {
+            self.health.held_next = None;
             return;
         }
 
@@ -147,10 +159,10 @@ impl<E: Expression> Job<E> {
         self.superseded = self.superseded.min(self.cursor);
         self.health.served = self.health.served.min(self.cursor);
 
-        let next = self.plan.next_after(now);
-        if next <= self.floor {
-            self.health.held_since.get_or_insert(next);
-        }
+        // Until that time has passed, a corrected clock would lose no run.
+        let next = Some(self.plan.next_after(now)).filter(|next| *next < self.floor);
+        self.health.held_next = self.health.held_next.into_iter().chain(next).min();
+        self.health.held_since = self.health.held_since.or(self.health.held_next.filter(|next| *next <= now));
     }
 
     fn set_anchor(&mut self, time: PlannedInstant) {
@@ -171,9 +183,12 @@ impl<E: Expression> Job<E> {
             return None;
         }
 
+        // A retry that gives way to the next time does not block it.
+        let gives_way =
+            self.run.as_ref().and_then(|run| run.retry).is_some_and(|retry| retry.deadline <= now);
         let (unattended_until, reason) = match () {
             () if self.plan.is_after_job() => (ALWAYS, Reason::Missed),
-            () if self.is_busy() => (NEVER, Reason::Blocked),
+            () if self.is_busy() && !gives_way => (NEVER, Reason::Blocked),
             () => (awake_since, Reason::Missed),
         };
         let mut late = arrived.take_until(unattended_until);
@@ -194,18 +209,20 @@ impl<E: Expression> Job<E> {
         let mut queue = take(&mut self.open);
         queue.add(times);
 
+        let spared = queue.take_until(self.moved_until);
         let displaced = queue.keep_newest(self.plan.catches_up().max(1));
+        queue.add(spared);
         self.open = self.unmarked(queue);
         self.skip(displaced, Reason::Displaced);
     }
 
     /// Installs a new expression. Its future times always run.
-    pub(super) fn edit(&mut self, now: PlannedInstant, when: E) {
-        let former = replace(&mut self.plan.when, when);
-        let moved_time = self.moved_time(now, &former);
+    pub(super) fn edit(&mut self, now: PlannedInstant, term: &Term<E>) {
+        let former = replace(&mut self.plan.when, term.plan.when.clone());
+        let moved_time = self.moved_time(now, &former, term.defined_since);
         self.since = now;
         self.cursor = self.cursor.max(now);
-        self.health.held_since = None;
+        self.health.release_hold();
 
         // A new delay counts from the same end of a run.
         let delays = former.delay().zip(self.plan.when.delay());
@@ -233,11 +250,18 @@ impl<E: Expression> Job<E> {
     /// The latest past time of the new expression, if it takes the place of a run that was still to come.
     /// That must hold under the expression of the last entered time as well, or two edits in a row would
     /// repeat a period.
-    fn moved_time(&self, now: PlannedInstant, former: &E) -> Option<PlannedInstant> {
-        let anchor = self.anchor.as_ref()?;
-        let past = self.plan.when.last_until(now).filter(|past| *past > self.floor.max(anchor.last))?;
+    fn moved_time(
+        &self,
+        now: PlannedInstant,
+        former: &E,
+        defined_at: PlannedInstant,
+    ) -> Option<PlannedInstant> {
+        // A new job may have replaced a crontab that has run this period, unless a node had it in time.
+        let last_entered = self.anchor.as_ref().map_or(defined_at.max(self.since), |anchor| anchor.last);
+        let past = self.plan.when.last_until(now).filter(|past| *past > self.floor.max(last_entered))?;
 
         let was_to_come = |under: &E, entered| counterpart(past, &self.plan.when, under) > Some(entered);
-        (was_to_come(former, self.cursor.max(now)) && was_to_come(&anchor.when, anchor.last)).then_some(past)
+        let is_new_period = self.anchor.as_ref().is_none_or(|anchor| was_to_come(&anchor.when, anchor.last));
+        (was_to_come(former, self.cursor.max(now)) && is_new_period).then_some(past)
     }
 }

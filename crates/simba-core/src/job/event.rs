@@ -1,11 +1,11 @@
 //! Everything that can happen to a job, and the replies.
 
-use alloc::string::String;
+use alloc::{string::String, vec::Vec};
 use core::{ops::RangeInclusive, time::Duration};
 
 use simba_backend::{FencingToken, NodeLabel, PlannedInstant};
 
-use super::{AttemptId, Batch, Ending, Progress, Request, RequestId, Run, SenderId, Term};
+use super::{AttemptId, Batch, Ending, Entry, Progress, Request, RequestId, Run, SenderId, Term};
 use crate::schedule::{Pause, Waiting};
 
 /// An input of [`step`](super::step).
@@ -36,7 +36,13 @@ pub enum Event<E> {
     },
     /// A leader leaves gracefully, so the runs that wait are not left to the policy for missed runs.
     HandOver(Term<E>),
+    /// The same for a leader that makes way for a better node.
+    Move(Term<E>),
+    /// The leader with this token takes the entries of the log for which no hook has run.
+    Report(FencingToken),
 
+    /// The work of an attempt says what it is doing.
+    Status(AttemptId, String),
     /// The work of an attempt has declared its success, and may go on. It counts even after the term.
     Complete(Run<E>),
     /// An attempt is over. A success counts even after the term.
@@ -52,6 +58,11 @@ pub enum Event<E> {
         times: RangeInclusive<PlannedInstant>,
         /// The operator.
         by: Option<String>,
+        /// What the log says about the mark.
+        note: Option<String>,
+        /// Whether the time is that of a manual run that has failed. It is not owed, but its mark ends that
+        /// failure.
+        is_failed_manual_run: bool,
         /// The highest token whose term is over.
         ended: Option<FencingToken>,
     },
@@ -96,6 +107,15 @@ pub enum Event<E> {
         /// That node's interval for reminders.
         remind_after: Option<Duration>,
     },
+    /// The same for the summary of an outage, which also lists a job that is not overdue yet.
+    Behind {
+        /// The highest token whose term is over.
+        ended: Option<FencingToken>,
+        /// How late a run may be, in place of the default minute.
+        grace: Duration,
+    },
+    /// A leader has stepped down because its host cannot start the run of this entry.
+    CannotRun(Entry),
     /// A node reserves the alerts that a route lacks.
     Take {
         /// The route's name.
@@ -123,9 +143,11 @@ impl<E> Event<E> {
     #[must_use]
     pub const fn term(&self) -> Option<&Term<E>> {
         match self {
-            Self::Lead(term) | Self::Wait { term, .. } | Self::Start { term, .. } | Self::HandOver(term) => {
-                Some(term)
-            }
+            Self::Lead(term)
+            | Self::Wait { term, .. }
+            | Self::Start { term, .. }
+            | Self::HandOver(term)
+            | Self::Move(term) => Some(term),
             _ => None,
         }
     }
@@ -136,12 +158,14 @@ impl<E> Event<E> {
 pub enum Reply<E> {
     /// The event was applied.
     Done,
-    /// No leader has written the record yet, or the job is retired.
+    /// No leader has written the record yet, its conversion is not complete, or the job is retired.
     NoJob,
     /// The record has a later term, or was retired after this one.
     Deposed,
     /// To `Start`: the attempt whose work may begin, if one is ready.
     Started(Option<Run<E>>),
+    /// To `Report`, oldest first.
+    News(Vec<Entry>),
     /// To `Pause`: the attempt in progress. No other attempt of a scheduled run begins.
     Paused(Option<AttemptId>),
     /// To `Ask` and `Withdraw`.

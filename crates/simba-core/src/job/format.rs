@@ -15,7 +15,7 @@ use super::{Job, Plan, Reason, Run, Span, Spans};
 use crate::schedule::Expression;
 
 /// The number of the format. A reader refuses any other.
-const FORMAT: u32 = 1;
+pub const FORMAT: u32 = 1;
 
 const MAX_OPEN: usize = 8;
 const MAX_OWED: usize = 120;
@@ -167,14 +167,18 @@ impl<E> Job<E> {
             token: self.token,
             leader: self.leader,
             handed_over: self.handed_over,
+            has_moved: self.has_moved,
+            is_converting: self.is_converting,
             retired: self.retired,
             switches: self.switches,
             cursor: self.cursor,
             floor: self.floor,
             next_at: self.next_at,
+            moved_until: self.moved_until,
             waiting: self.waiting,
             missed: self.missed,
             cut: self.cut,
+            replaced: self.replaced,
             superseded: self.superseded,
             marked: self.marked,
             pause: self.pause,

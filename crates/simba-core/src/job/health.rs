@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use simba_backend::{FencingToken, PlannedInstant};
 
 use super::{
-    AlertKind, Job, Kind, Run, Span, Spans,
+    AlertKind, Entry, Job, Kind, Run, Span, Spans,
     time::{HOUR, MINUTE, Shift, millis},
 };
 use crate::schedule::Expression;
@@ -39,8 +39,13 @@ pub struct Health {
     pub late: Option<PlannedInstant>,
     /// The first time that has passed without a run because the floor lies in the future.
     pub held_since: Option<PlannedInstant>,
+    /// That time, from when the leader foresees it.
+    pub held_next: Option<PlannedInstant>,
     /// The end of the last run or pause. Nothing is late from before it, or a catch-up would flap.
     pub idle_since: PlannedInstant,
+    /// The end of the last leader's initial delay, for an `after` job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delayed_until: Option<PlannedInstant>,
     /// The durations of the latest successes, in milliseconds.
     pub durations: Vec<u64>,
     /// How many scheduled runs in a row took longer than the time to the next, up to three.
@@ -92,6 +97,11 @@ impl Health {
         self.failing_since = Some(self.failing_since.map_or(time, |since| since.min(time)));
     }
 
+    pub(super) const fn release_hold(&mut self) {
+        self.held_since = None;
+        self.held_next = None;
+    }
+
     /// An operator has decided that the times up to this one are not to run.
     pub(super) fn excuse_until(&mut self, time: PlannedInstant) {
         self.served = self.served.max(time);
@@ -99,7 +109,8 @@ impl Health {
     }
 
     /// Twice as long as the longest recent success.
-    fn usual_duration(&self) -> Duration {
+    #[must_use]
+    pub fn usual_duration(&self) -> Duration {
         Duration::from_millis(self.durations.iter().copied().max().unwrap_or(0)).saturating_mul(2)
     }
 }
@@ -179,6 +190,9 @@ impl<E: Expression> Job<E> {
         let first_start = self.since.plus(self.plan.options.initial_delay.unwrap_or_default());
         let since = since.max(self.health.idle_since).max(self.paused_until());
         let since = if scheduled > self.since { since.max(first_start) } else { since };
+        // New leaders may postpone a run by one initial delay, however many they are.
+        let once = scheduled.plus(self.plan.options.initial_delay.unwrap_or_default());
+        let since = self.health.delayed_until.map_or(since, |until| since.max(until.min(once)));
         // No random delay is to come for a time that was missed.
         let since = if due == Some(scheduled) { since.plus(self.spread(scheduled)) } else { since };
 
@@ -235,6 +249,32 @@ impl<E: Expression> Job<E> {
             }
         } else if remind_after.is_some_and(|interval| self.outbox.is_silent_for(now, interval)) {
             self.remind(now, problem, ended);
+        }
+    }
+
+    pub(super) fn note_behind(&mut self, now: PlannedInstant, ended: Option<FencingToken>, grace: Duration) {
+        let grace = if self.first_unserved().is_some() { Duration::ZERO } else { grace };
+        let is_behind = |late: &Lateness| {
+            let allowed = if late.allowed > GRACE { late.allowed } else { late.allowed.min(grace) };
+            now.saturating_since(late.since) > allowed
+        };
+
+        if self.health.failed.is_none()
+            && self.live_attempt(ended).is_none()
+            && let Some(late) = self.lateness(now, ended).filter(is_behind)
+        {
+            self.report_missed(now, late.scheduled);
+        }
+    }
+
+    /// The run is still to come, so the job is late and not failing.
+    pub(super) fn note_cannot_run(&mut self, now: PlannedInstant, attempt: &Entry) {
+        let is_reported = self.health.failed.is_some()
+            || (self.health.late.is_some() && self.outbox.trouble() == Some(AlertKind::Failing));
+
+        if !is_reported && attempt.scheduled > self.health.served && !self.is_paused(now) {
+            self.health.late.get_or_insert(attempt.scheduled);
+            self.outbox.add(now, AlertKind::Failing, Some(attempt.scheduled), Some(attempt.clone()));
         }
     }
 

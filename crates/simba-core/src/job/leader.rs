@@ -13,7 +13,7 @@ use super::{
 use crate::schedule::{Expression, Waiting};
 
 /// A handover that takes longer is an outage, so the policy for missed runs applies.
-const HANDOVER: Duration = MINUTE;
+pub const HANDOVER: Duration = MINUTE;
 
 impl<E: Expression> Job<E> {
     /// A record without any past.
@@ -25,6 +25,8 @@ impl<E: Expression> Job<E> {
             token,
             leader,
             handed_over: None,
+            has_moved: false,
+            is_converting: false,
             retired: None,
             switches: Switches::default(),
             cursor: since,
@@ -32,12 +34,14 @@ impl<E: Expression> Job<E> {
             anchor: None,
             next_at: None,
             open: Spans::default(),
+            moved_until: ALWAYS,
             waiting: None,
             run: None,
             restart: None,
             missed: 0,
             owed: Spans::default(),
             cut: None,
+            replaced: None,
             superseded: ALWAYS,
             marked: Vec::new(),
             pause: None,
@@ -74,10 +78,11 @@ impl<E: Expression> Job<E> {
         }
         self.leader.clone_from(&term.node);
         self.handed_over = None;
+        self.has_moved = false;
         self.switches.forget(&term.node);
 
         if self.plan.when != term.plan.when {
-            self.edit(now, term.plan.when.clone());
+            self.edit(now, term);
         }
     }
 
@@ -89,13 +94,20 @@ impl<E: Expression> Job<E> {
             // The last leader may only have waited for its random delay.
             _ => elected.minus(self.plan.options.spread),
         };
+        self.moved_until = if self.has_moved && awake_since == ALWAYS { now } else { ALWAYS };
         self.token = term.token;
         self.skip_while_disabled(term);
 
+        // The initial delay of an `after` job takes the place of the rest of its delay.
+        let first_run =
+            self.plan.options.initial_delay.filter(|_| !self.has_moved).map(|delay| elected.plus(delay));
+        self.next_at = self.next_at.map(|due| first_run.map_or(due, |first| first.min(due)));
+
+        let delay = term.plan.options.initial_delay.filter(|_| term.is_delayed && term.plan.is_after_job());
+        self.health.delayed_until = delay.map(|delay| elected.plus(delay));
+
         self.interrupt(now);
-        if self.run.as_ref().is_some_and(|run| run.kind != Kind::Scheduled) {
-            self.drop_retry(now, "the retry of a manual run does not move to another node");
-        }
+        self.interrupt_manual_retry(now);
 
         // `at_least_once` would rather repeat a run, and a graceful stop shows that the record is complete.
         let may_have_run = self.handed_over.is_none() && self.plan.options.max_restarts.is_none();
@@ -105,14 +117,29 @@ impl<E: Expression> Job<E> {
         self.enter_at_takeover(now, awake_since);
     }
 
+    fn interrupt_manual_retry(&mut self, now: PlannedInstant) {
+        let manual = self.run.as_mut().filter(|run| run.kind != Kind::Scheduled);
+        if let Some(retry) = manual.and_then(|run| run.retry.as_mut()) {
+            retry.after = Outcome::Interrupted;
+            self.drop_retry(now, "the retry of a manual run does not move to another node");
+        }
+    }
+
     pub(super) fn wait(&mut self, now: PlannedInstant, term: &Term<E>, waiting: Option<Waiting>) {
         self.lead_idly(now, term);
         self.waiting = waiting;
     }
 
-    pub(super) fn hand_over(&mut self, now: PlannedInstant, term: &Term<E>) {
+    pub(super) fn hand_over(&mut self, now: PlannedInstant, term: &Term<E>, has_moved: bool) {
         self.lead(now, term);
         self.handed_over = Some(now);
+        self.has_moved = has_moved;
+        self.interrupt_manual_retry(now);
+        self.waiting = None;
+    }
+
+    pub(super) fn report(&mut self, token: FencingToken) -> Reply<E> {
+        Reply::News(if token == self.token { self.log.take_news(&self.plan.when) } else { Vec::new() })
     }
 
     /// Starts a retry, a request, the restart or the oldest open time, in that order.
@@ -128,10 +155,11 @@ impl<E: Expression> Job<E> {
         }
         self.lead_idly(now, term);
 
-        let is_due =
-            !self.is_paused(now) && (self.restart.is_some() || (spread_is_over && !self.open.is_empty()));
-        let run = if self.run.is_some() {
-            self.start_retry(now, term, attempt)
+        let is_ready = self.restart.is_some() || (spread_is_over && !self.open.is_empty());
+        let is_due = is_ready && !self.is_paused(now) && !term.is_delayed;
+        let run = if let Some(waits) = &self.run {
+            let is_delayed = term.is_delayed && waits.kind == Kind::Scheduled;
+            if is_delayed { None } else { self.start_retry(now, term, attempt) }
         } else if let Some(run) = self.start_request(now, term, attempt, is_due) {
             Some(run)
         } else if is_due {
@@ -159,10 +187,11 @@ impl<E: Expression> Job<E> {
         if let Some(run) = &self.run
             && let Some(retry) = run.retry
         {
+            let is_inherited = run.token < self.token;
             if now >= retry.deadline {
-                self.drop_retry(now, "the next scheduled run comes first");
+                self.expire_retry(now, is_inherited, "the next scheduled run comes first");
             } else if retry.after != Outcome::Unstarted && run.retries >= self.plan.options.retries {
-                self.drop_retry(now, "the job allows no further retry");
+                self.expire_retry(now, is_inherited, "the job allows no further retry");
             }
         }
 
@@ -171,6 +200,18 @@ impl<E: Expression> Job<E> {
             self.give_up(now, &run, Reason::Interrupted);
         }
         self.expire_requests(now);
+    }
+
+    /// A change of leader has cost an inherited run its retry, and may even have caused its failure. So
+    /// `at_least_once` restarts it.
+    fn expire_retry(&mut self, now: PlannedInstant, is_inherited: bool, why: &str) {
+        if is_inherited
+            && self.plan.max_restarts().is_some()
+            && let Some(retry) = self.run.as_mut().and_then(|run| run.retry.as_mut())
+        {
+            retry.after = Outcome::Interrupted;
+        }
+        self.drop_retry(now, why);
     }
 
     fn start_retry(&mut self, now: PlannedInstant, term: &Term<E>, attempt: AttemptId) -> Option<Run<E>> {
@@ -199,7 +240,7 @@ impl<E: Expression> Job<E> {
                 (Kind::Repair, self.repairable(request.wanted)?)
             }
         };
-        self.requests.start(&request);
+        self.requests.start(&request, scheduled);
 
         if kind != Kind::Trigger && !self.owed.within(scheduled..=scheduled).is_empty() {
             self.floor = self.floor.max(scheduled);

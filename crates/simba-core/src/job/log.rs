@@ -5,8 +5,11 @@ use alloc::{string::String, vec::Vec};
 use serde::{Deserialize, Serialize};
 use simba_backend::{FencingToken, NodeLabel, PlannedInstant};
 
-use super::{Debt, Kind, Outcome, Report, Run, Span, Spans};
-use crate::schedule::{self, Expression, History, RunOutcome};
+use super::{Debt, Ending, Kind, Outcome, Report, Run, Span, Spans};
+use crate::schedule::{self, Expression, History, RunOutcome, has_time};
+
+const UNCERTAIN: &str = "uncertain, and not caught up, because the store has restarted without an append-only \
+                         file, and may have lost the record of this run";
 
 /// An attempt that is over, scheduled times that did not run, or a mark.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +42,9 @@ pub struct Entry {
     /// Whether the work may be done, although the outcome is not a success.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_uncertain: bool,
+    /// Whether the leader has yet to run the hooks for it.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_news: bool,
     /// The details.
     #[serde(flatten)]
     pub report: Report,
@@ -60,6 +66,7 @@ impl Entry {
             started: None,
             is_retried: false,
             is_uncertain: false,
+            is_news: false,
             report: Report::default(),
         }
     }
@@ -79,7 +86,11 @@ impl Entry {
     }
 
     pub(super) fn of_abandoned<E>(run: &Run<E>) -> Self {
-        Self { count: run.number, ..Self::new(run.scheduled, run.kind, RunOutcome::Abandoned, run.token) }
+        let mut entry = Self::new(run.scheduled, run.kind, RunOutcome::Abandoned, run.token);
+        entry.count = run.number;
+        entry.report.note =
+            run.report.error.as_ref().map(|error| alloc::format!("its last attempt: {error}"));
+        entry
     }
 
     pub(super) fn of_cancelled_restart<E>(run: &Run<E>, note: &str) -> Self {
@@ -94,6 +105,7 @@ impl Entry {
             until: (times.last > times.first).then_some(times.last),
             count: times.count(),
             is_uncertain: debt.is_uncertain,
+            report: Report { note: debt.is_uncertain.then(|| UNCERTAIN.into()), ..Report::default() },
             ..Self::new(times.first, Kind::Scheduled, debt.reason.into(), token)
         }
     }
@@ -118,7 +130,27 @@ impl Entry {
         self.outcome.is_failure() && !self.is_retried
     }
 
-    fn is_same_attempt(&self, other: &Self) -> bool {
+    /// Adds the `next` skipped times, if they follow directly and have the same reason. Returns whether it
+    /// did.
+    fn absorb(&mut self, next: &Self, when: &impl Expression) -> bool {
+        let key = |entry: &Self| (entry.outcome, entry.is_uncertain);
+        let last = self.until.unwrap_or(self.scheduled);
+        let follows = match when.delay() {
+            Some(_) => last < next.scheduled,
+            None => when.next_after(last) == Some(next.scheduled) && has_time(when, last),
+        };
+
+        let is_continued = self.outcome.is_skipped() && key(self) == key(next) && follows;
+        if is_continued {
+            self.until = next.until.or(Some(next.scheduled));
+            self.count = schedule::Span::COUNTED.min(self.count + next.count);
+        }
+        is_continued
+    }
+
+    /// Whether both are about one attempt.
+    #[must_use]
+    pub fn is_same_attempt(&self, other: &Self) -> bool {
         let key = |entry: &Self| (entry.scheduled, entry.kind, entry.token, entry.started, entry.count);
         self.node.is_some() && key(self) == key(other)
     }
@@ -133,7 +165,15 @@ impl Log {
     pub(super) fn add(&mut self, entry: Entry) {
         match self.0.iter_mut().find(|known| known.is_same_attempt(&entry)) {
             Some(known) => *known = entry,
-            None => self.0.insert(0, entry),
+            None => {
+                // The times that an attempt has blocked are entered before its end, but come after it.
+                let is_attempt = !entry.outcome.is_skipped() && entry.kind != Kind::Mark;
+                let began = entry.started.unwrap_or(entry.scheduled);
+                let is_later =
+                    |known: &&Entry| known.outcome.is_skipped() && is_attempt && known.scheduled > began;
+                let at = self.0.iter().take_while(is_later).count();
+                self.0.insert(at, entry);
+            }
         }
     }
 
@@ -141,16 +181,53 @@ impl Log {
         self.add(Entry { is_retried: true, ..Entry::of(run, outcome.into()) });
     }
 
-    /// A long pause is one entry, however many writes have entered its times.
-    pub(super) fn add_skipped(&mut self, entry: Entry) {
-        let is_continued = |latest: &&mut Entry| {
-            (latest.outcome, latest.is_uncertain) == (entry.outcome, entry.is_uncertain)
-                && latest.until.unwrap_or(latest.scheduled) < entry.scheduled
-        };
-        let Some(latest) = self.0.first_mut().filter(is_continued) else { return self.add(entry) };
+    /// Adds what its node knows to an attempt that a later leader has found interrupted.
+    pub(super) fn add_details<E>(&mut self, attempt: &Run<E>, ending: &Ending) {
+        let attempt = Entry::of(attempt, RunOutcome::Running);
+        let lacks_details =
+            |entry: &&mut Entry| entry.is_same_attempt(&attempt) && entry.report.duration.is_none();
+        for entry in self.0.iter_mut().filter(lacks_details) {
+            let note = entry.report.note.take().filter(|_| entry.outcome == RunOutcome::Cancelled);
+            entry.report = Report { note: note.or(ending.report.note.clone()), ..ending.report.clone() };
+            entry.is_uncertain |= ending.is_uncertain && entry.outcome != RunOutcome::Succeeded;
+        }
+    }
 
-        latest.until = entry.until.or(Some(entry.scheduled));
-        latest.count = schedule::Span::COUNTED.min(latest.count + entry.count);
+    /// Adds an entry for which the leader runs the hooks.
+    pub(super) fn add_news(&mut self, entry: Entry) {
+        self.add(Entry { is_news: true, ..entry });
+    }
+
+    /// The node that reports the end of an attempt runs its hooks, unless that end is an interruption.
+    pub(super) fn leave_to_its_node<E>(&mut self, attempt: &Run<E>) {
+        let attempt = Entry::of(attempt, RunOutcome::Running);
+        for entry in self.0.iter_mut().filter(|entry| entry.is_same_attempt(&attempt)) {
+            entry.is_news = false;
+        }
+    }
+
+    /// A long pause is one entry, however many writes have entered its times. It is news only once.
+    pub(super) fn add_skipped(&mut self, entry: Entry, when: &impl Expression) {
+        let latest =
+            self.0.first_mut().filter(|latest| latest.is_news || entry.outcome == RunOutcome::Paused);
+        if !latest.is_some_and(|latest| latest.absorb(&entry, when)) {
+            self.add_news(entry);
+        }
+    }
+
+    /// Returns the news, oldest first, and joins missed times with those that were reported before them.
+    pub(super) fn take_news(&mut self, when: &impl Expression) -> Vec<Entry> {
+        let mut news = Vec::new();
+        for at in (0..self.0.len()).rev() {
+            if core::mem::take(&mut self.0[at].is_news) {
+                let entry = self.0[at].clone();
+                if self.0.get_mut(at + 1).is_some_and(|earlier| earlier.absorb(&entry, when)) {
+                    self.0.remove(at);
+                }
+                news.push(entry);
+            }
+        }
+        news
     }
 
     pub(super) fn trim(&mut self) {

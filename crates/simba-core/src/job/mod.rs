@@ -48,6 +48,7 @@
 //! | `operator.rs`, `requests.rs` | what a command changes, and when its request is answered |
 //! | `switches.rs` | which times are skipped because the job was disabled |
 //! | `health.rs`, `outbox.rs` | when an alert is written, and which route still needs it |
+//! | `recovery.rs` | how a leader continues when the store has lost or damaged the record |
 //! | `format.rs` | how the record is stored, and what gives way when it is full |
 //! | `view.rs` | nothing: it projects the record onto the public types |
 //!
@@ -66,6 +67,7 @@ mod operator;
 mod outbox;
 mod owed;
 mod plan;
+mod recovery;
 mod requests;
 mod run;
 mod spans;
@@ -81,8 +83,9 @@ use simba_backend::{FencingToken, NodeLabel, PlannedInstant};
 
 pub use self::{
     event::{Event, Refusal, Reply},
-    format::{MAX_MARKS, Stored, Unreadable},
+    format::{FORMAT, MAX_MARKS, Stored, Unreadable},
     health::{Health, Lateness, Problem},
+    leader::HANDOVER,
     log::{Entry, Log},
     outbox::{Alert, AlertKind, Batch, Outbox, Route, SenderId},
     owed::{Debt, Reason},
@@ -110,6 +113,10 @@ pub struct Job<E> {
     pub leader: NodeLabel,
     /// When that leader left gracefully.
     pub handed_over: Option<PlannedInstant>,
+    /// Whether it did so for a better node, which continues without an initial delay.
+    pub has_moved: bool,
+    /// Set while a node converts the records of an earlier release into this one. No event applies then.
+    pub is_converting: bool,
     /// The last token before the job was last retired.
     pub retired: Option<FencingToken>,
     /// The nodes that have disabled the job.
@@ -126,6 +133,8 @@ pub struct Job<E> {
 
     /// The times that are due, and have not started.
     pub open: Spans<E>,
+    /// No later time displaces the open ones up to here, because only a move has delayed them.
+    pub moved_until: PlannedInstant,
     /// What the leader waits for before it can start a run.
     pub waiting: Option<Waiting>,
     /// The run that is in progress, or waits for its retry.
@@ -140,6 +149,8 @@ pub struct Job<E> {
     pub owed: Spans<E, Debt>,
     /// Set if `owed` may lack times up to this one.
     pub cut: Option<PlannedInstant>,
+    /// Set if the list is cut up to this time because an unreadable record was replaced.
+    pub replaced: Option<PlannedInstant>,
     /// `latest_only` hides what is owed up to here.
     pub superseded: PlannedInstant,
     /// What was settled before it was entered. Each range holds under every expression.
@@ -171,6 +182,7 @@ pub fn step<E: Expression>(
     event: &Event<E>,
 ) -> (Option<Job<E>>, Reply<E>) {
     let mut job = match (record, event.term()) {
+        (Some(job), _) if job.is_converting => return (record.cloned(), Reply::NoJob),
         (Some(job), Some(term)) if job.refuses(term.token) => return (record.cloned(), Reply::Deposed),
         (Some(job), _) if !job.is_retired() => job.clone(),
         (_, Some(term)) => Job::begin(record, now, term),
@@ -192,14 +204,22 @@ impl<E: Expression> Job<E> {
             Event::Start { term, attempt, spread_is_over } => {
                 return self.start(now, term, *attempt, *spread_is_over);
             }
-            Event::HandOver(term) => self.hand_over(now, term),
+            Event::HandOver(term) => self.hand_over(now, term, false),
+            Event::Move(term) => self.hand_over(now, term, true),
+            Event::Report(token) => return self.report(*token),
 
+            Event::Status(attempt, note) => self.set_status(*attempt, note),
             Event::Complete(run) => self.complete(now, run),
             Event::End(run, ending) => self.end(now, run, ending),
 
             Event::Pause(pause) => return self.pause(now, pause),
             Event::Resume => self.resume(now),
-            Event::Mark { times, by, ended } => return self.mark(now, times, by.as_deref(), *ended),
+            Event::Mark { times, by, note, is_failed_manual_run, ended } => {
+                if let Some(refusal) = self.refuses_mark(times, *ended) {
+                    return Reply::Refused(refusal);
+                }
+                self.mark(now, times, by.as_deref(), note.as_deref(), *is_failed_manual_run);
+            }
             Event::Cancel { attempt, note } => return self.cancel(now, *attempt, note),
             Event::Ask { request, asked } => return self.requests.ask(now, request, *asked),
             Event::Withdraw { request, asked } => return self.requests.withdraw(*request, *asked),
@@ -207,6 +227,8 @@ impl<E: Expression> Job<E> {
 
             Event::Switch { node, is_enabled } => self.switches.switch(now, node, *is_enabled),
             Event::Watch { ended, remind_after } => self.watch(now, *ended, *remind_after),
+            Event::Behind { ended, grace } => self.note_behind(now, *ended, *grace),
+            Event::CannotRun(attempt) => self.note_cannot_run(now, attempt),
             Event::Take { route, sender, stalled, in_summary } => {
                 return Reply::Alerts(self.outbox.take(route, *sender, *stalled, *in_summary));
             }

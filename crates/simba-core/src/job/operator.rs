@@ -1,20 +1,24 @@
 //! The events of operators, apart from their requests for runs.
 
-use core::ops::RangeInclusive;
+use alloc::vec::Vec;
+use core::{ops::RangeInclusive, time::Duration};
 
 use simba_backend::{FencingToken, PlannedInstant};
 
 use super::{
-    AttemptId, Entry, Job, Kind, Outcome, Reason, Refusal, Reply,
+    AttemptId, Entry, Job, Kind, Outcome, Reason, Refusal, Reply, Span,
     format::{MAX_MARKS, MAX_NAME, MAX_REASONS},
     time::{ALWAYS, NEVER},
 };
-use crate::schedule::{Expression, Pause, text::clipped};
+use crate::schedule::{
+    Expression, Pause,
+    text::{MAX_TEXT, clipped},
+};
 
 impl<E: Expression> Job<E> {
     pub(super) fn pause(&mut self, now: PlannedInstant, wanted: &Pause) -> Reply<E> {
         let mut pause = match self.pause.as_ref().filter(|pause| pause.is_active(now)) {
-            Some(active) => active.merged_with(wanted),
+            Some(active) => merged(active, wanted),
             None => wanted.clone(),
         };
         pause.reason = pause.reason.map(|reason| clipped(&reason, MAX_REASONS));
@@ -24,12 +28,17 @@ impl<E: Expression> Job<E> {
         if self.paused_until() > pause.until.unwrap_or(NEVER) {
             pause.until = Some(self.paused_until());
         }
+
+        // A script that only extends its pause does not mean to stop a repair that has begun during it.
+        let is_known = |known: &Pause| known.since == pause.since && known.reason == pause.reason;
+        if !self.pause.as_ref().is_some_and(|known| known.is_active(now) && is_known(known)) {
+            self.requests.stop_bulk_repairs();
+        }
         self.pause = Some(pause);
 
         self.skip_open(Reason::Paused);
-        self.requests.stop_bulk_repairs();
         self.health.excuse_until(self.cursor);
-        self.health.held_since = None;
+        self.health.release_hold();
         Reply::Paused(self.live_attempt(None).map(|run| run.attempt))
     }
 
@@ -47,32 +56,43 @@ impl<E: Expression> Job<E> {
         now: PlannedInstant,
         times: &RangeInclusive<PlannedInstant>,
         by: Option<&str>,
-        ended: Option<FencingToken>,
-    ) -> Reply<E> {
-        if let Some(refusal) = self.refuses_mark(times, ended) {
-            return Reply::Refused(refusal);
+        note: Option<&str>,
+        is_failed_manual_run: bool,
+    ) {
+        let mut settled = self.settle(now, times.clone());
+        if self.marked.len() >= MAX_MARKS {
+            self.marked = self.joined_marks(None);
+        }
+        if settled.is_empty() && is_failed_manual_run && self.health.has_failed_manually {
+            settled.add([Span::single(*times.end(), &self.plan.when)]);
         }
 
-        let settled = self.settle(now, times.clone());
         if let Some(last) = settled.last() {
             self.health.last_success = self.health.last_success.max(Some(now));
             self.recover(last);
-            self.log.add(Entry::of_mark(&settled, by.map(|by| clipped(by, MAX_NAME)), self.token, now));
+
+            let mut entry = Entry::of_mark(&settled, by.map(|by| clipped(by, MAX_NAME)), self.token, now);
+            entry.report.duration = Some(Duration::ZERO);
+            note.inspect(|note| entry.report.add_note(note));
+            self.log.add(entry);
         }
 
         if *times.start() == ALWAYS {
             self.cut.take_if(|cut| *cut <= *times.end());
+            if let Some(replaced) = self.replaced.take_if(|replaced| *replaced <= *times.end()) {
+                self.recover(replaced);
+            }
         }
-        Reply::Done
     }
 
-    fn refuses_mark(
+    pub(super) fn refuses_mark(
         &self,
         times: &RangeInclusive<PlannedInstant>,
         ended: Option<FencingToken>,
     ) -> Option<Refusal> {
         let attempt = self.live_attempt(ended).filter(|run| run.kind != Kind::Trigger);
-        let marks_ahead = self.marked.iter().filter(|range| *range.end() > self.cursor).count();
+        let marks_ahead =
+            self.joined_marks(Some(times)).iter().filter(|range| *range.end() > self.cursor).count();
 
         if attempt.is_some_and(|run| times.contains(&run.scheduled)) {
             Some(Refusal::Running)
@@ -80,14 +100,33 @@ impl<E: Expression> Job<E> {
             Some(Refusal::BackfillWaits)
         } else {
             // The last place is for the success of a backfill, which cannot be refused.
-            (*times.end() > self.cursor && marks_ahead >= MAX_MARKS - 1).then_some(Refusal::Full)
+            (*times.end() > self.cursor && marks_ahead >= MAX_MARKS).then_some(Refusal::Full)
         }
+    }
+
+    /// The marks and a `new` one, with one range for those that have no scheduled time between them.
+    fn joined_marks(
+        &self,
+        new: Option<&RangeInclusive<PlannedInstant>>,
+    ) -> Vec<RangeInclusive<PlannedInstant>> {
+        let mut marks = Vec::from_iter(self.marked.iter().chain(new).cloned());
+        marks.sort_by_key(|range| *range.start());
+        marks.dedup_by(|next, range| {
+            let joins = self.plan.when.next_after(*range.end()).unwrap_or(*range.end()) >= *next.start();
+            if joins {
+                *range = *range.start()..=*range.end().max(next.end());
+            }
+            joins
+        });
+        marks
     }
 
     pub(super) fn cancel(&mut self, now: PlannedInstant, attempt: AttemptId, note: &str) -> Reply<E> {
         if let Some(mut run) = self.run.take_if(|run| run.attempt == attempt) {
             if !run.is_cancelled {
                 run.is_cancelled = true;
+                // The status of an attempt in progress gives way.
+                run.report.note.take_if(|_| run.retry.is_none());
                 run.report.add_note(note);
             }
 
@@ -97,7 +136,7 @@ impl<E: Expression> Job<E> {
                 None => self.run = Some(run),
             }
         } else if let Some(run) = self.restart.take_if(|run| run.attempt == attempt) {
-            self.log.add(Entry::of_cancelled_restart(&run, note));
+            self.log.add_news(Entry::of_cancelled_restart(&run, note));
             self.give_up(now, &run, Reason::Cancelled);
         } else {
             return Reply::Refused(Refusal::NoSuchAttempt);
@@ -127,4 +166,19 @@ impl<E: Expression> Job<E> {
         self.requests = former.requests.emptied();
         self.outbox = former.outbox.emptied();
     }
+}
+
+/// The earlier reasons give way if the new one would not fit behind them.
+fn merged(active: &Pause, wanted: &Pause) -> Pause {
+    let pause = active.merged_with(wanted);
+    if pause.reason.as_ref().is_none_or(|reason| clipped(reason, MAX_REASONS) == *reason) {
+        return pause;
+    }
+
+    let halved = |pause: &Pause| {
+        let mut pause = pause.clone();
+        pause.reason = pause.reason.map(|reason| clipped(&reason, MAX_TEXT));
+        pause
+    };
+    halved(active).merged_with(&halved(wanted))
 }

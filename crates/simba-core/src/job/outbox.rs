@@ -9,7 +9,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use simba_backend::PlannedInstant;
 
-use super::{Entry, format::MAX_ALERTS};
+use super::{Entry, Kind, format::MAX_ALERTS};
 
 /// What an alert says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +34,9 @@ pub struct Alert {
     pub kind: AlertKind,
     /// When it was written.
     pub at: PlannedInstant,
+    /// When the alert before it was written.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<PlannedInstant>,
     /// The time of the run that it is about.
     pub scheduled: Option<PlannedInstant>,
     /// The attempt that has failed, without its output. A reminder has none.
@@ -95,8 +98,9 @@ impl Outbox {
         scheduled: Option<PlannedInstant>,
         attempt: Option<Entry>,
     ) {
+        let previous = self.alerts.last().map(|alert| alert.at);
         self.latest += 1;
-        self.alerts.push(Alert { number: self.latest, kind, at, scheduled, attempt });
+        self.alerts.push(Alert { number: self.latest, kind, at, previous, scheduled, attempt });
     }
 
     /// From now on, alerts wait for these routes.
@@ -106,10 +110,24 @@ impl Outbox {
         }
     }
 
-    /// A new route gets the problem that lasts, and nothing that is over.
-    fn route(&mut self, name: &str) -> &mut Route {
+    /// How far a route is. A new one gets the problem that lasts, and nothing that is over.
+    #[must_use]
+    pub fn position(&self, name: &str) -> Route {
         let sent = self.latest - u64::from(self.trouble().is_some());
-        self.routes.entry(name.into()).or_insert(Route { sent, sender: None, is_told: false })
+        self.routes.get(name).copied().unwrap_or(Route { sent, sender: None, is_told: false })
+    }
+
+    fn route(&mut self, name: &str) -> &mut Route {
+        let position = self.position(name);
+        self.routes.entry(name.into()).or_insert(position)
+    }
+
+    /// Whether the latest alert understates that the run for this time has failed for good. It has promised
+    /// a restart of that run, or was only a line in the summary of an outage.
+    pub(super) fn understates(&self, failed: PlannedInstant) -> bool {
+        let attempt = self.alerts.last().and_then(|alert| alert.attempt.as_ref());
+        attempt.is_some_and(|attempt| attempt.scheduled == failed && attempt.kind == Kind::Scheduled)
+            || self.routes.values().any(|route| route.sent == self.latest && !route.is_told)
     }
 
     pub(super) fn take(

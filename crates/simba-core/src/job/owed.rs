@@ -9,7 +9,10 @@ use super::{
     Entry, Job, Outcome, Span, Spans,
     time::{NEVER, Shift},
 };
-use crate::schedule::{self, Expression, RunOutcome};
+use crate::schedule::{
+    self, Expression, RunOutcome,
+    text::{MAX_TEXT, clipped},
+};
 
 /// Why a time is owed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,14 +128,23 @@ impl<E: Expression> Job<E> {
         let times = self.unmarked(times);
 
         for span in times.iter() {
-            let entry = Entry::of_skipped(span, debt, self.token);
-            if debt.reason != Reason::Paused {
+            let mut entry = Entry::of_skipped(span, debt, self.token);
+            if debt.reason == Reason::Paused {
+                entry.report.error = Some(clipped(self.reason_to_skip(span.first), MAX_TEXT));
+                entry.report.error.take_if(|reason| reason.is_empty());
+            } else {
                 self.missed = schedule::Span::COUNTED.min(self.missed + entry.count);
                 self.health.note_loss(span.first);
             }
-            self.log.add_skipped(entry);
+            self.log.add_skipped(entry, &span.when);
         }
         self.owed.add(times.relabelled(|()| debt));
+    }
+
+    /// The reason of the pause that skips this time, which may be empty.
+    fn reason_to_skip(&self, time: PlannedInstant) -> &str {
+        let pause = self.pause.as_ref().filter(|pause| pause.end().is_none_or(|end| time <= end));
+        pause.map_or("the job was switched off", |pause| pause.reason.as_deref().unwrap_or_default())
     }
 
     /// Owes the times that are due.

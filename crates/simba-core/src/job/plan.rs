@@ -47,6 +47,9 @@ pub struct Options {
     /// How late a run may start, if the user has set that.
     #[serde(with = "millis")]
     pub overdue_after: Option<Duration>,
+    /// The time after which an alert is repeated.
+    #[serde(with = "millis")]
+    pub remind_after: Option<Duration>,
     /// Whether the job belongs to a set, whose nodes drop it without disabling it.
     pub in_set: bool,
     /// The lock or semaphore that its runs hold.
@@ -93,9 +96,13 @@ pub struct Term<E> {
     pub routes: Vec<String>,
     /// Since when its process has had the job enabled.
     pub enabled_since: PlannedInstant,
+    /// Since when it has had this definition.
+    pub defined_since: PlannedInstant,
     /// Since when it has led without a freeze, a jump of its clock or an outage. Later times are never
     /// missed, however long they wait.
     pub awake_since: PlannedInstant,
+    /// Whether its initial delay lasts, in which only manual runs start.
+    pub is_delayed: bool,
     /// Set if the store may have lost writes up to this time, and the process is too new to know which.
     pub writes_lost_until: Option<PlannedInstant>,
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use simba_backend::PlannedInstant;
 
 use super::{
-    Debt, Job, Outcome, Reason, Refusal, Reply, Run,
+    Debt, Job, Kind, Outcome, Reason, Refusal, Reply, Run,
     format::{MAX_NAME, MAX_REQUESTS},
     time::{NEVER, Shift},
 };
@@ -68,7 +68,7 @@ pub enum Progress {
     Running,
     /// Its last run has ended in this way, with this exit code.
     Finished(Outcome, Option<u8>),
-    /// Nothing has run: the time is not owed, or lies in the future.
+    /// Its next run does not start: the time is not owed, lies in the future, or has had another attempt.
     Refused,
     /// Nothing has run, because the command has taken the request back.
     Withdrawn,
@@ -94,6 +94,9 @@ pub struct Queued {
     /// Whether it goes before a run that is due. A bulk repair takes turns with those, or it would create the
     /// debt that it repairs.
     has_turn: bool,
+    /// That of its latest attempt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    exit_code: Option<u8>,
 }
 
 /// The requests of a job.
@@ -132,6 +135,7 @@ impl Requests {
             repaired: 0,
             stops: false,
             has_turn: true,
+            exit_code: None,
         });
         Reply::Request(Progress::Waiting)
     }
@@ -172,11 +176,11 @@ impl Requests {
         true
     }
 
-    /// A pause stops the bulk repairs that have begun. One that is asked for during the pause runs.
+    /// A pause withdraws no request, so a bulk repair stops after its first run at the earliest. One that is
+    /// asked for during the pause runs.
     pub(super) fn stop_bulk_repairs(&mut self) {
         for queued in &mut self.list {
-            let has_begun = queued.repaired > 0 || queued.progress == Progress::Running;
-            queued.stops |= has_begun && matches!(queued.request.wanted, Wanted::RepairAll { .. });
+            queued.stops |= matches!(queued.request.wanted, Wanted::RepairAll { .. });
         }
     }
 
@@ -202,14 +206,21 @@ impl Requests {
         self.list.iter().find(may_start).map(|queued| &queued.request)
     }
 
-    pub(super) fn start(&mut self, request: &Request) {
+    /// Refuses the other repairs of its time, which must not follow an attempt that nobody has looked at.
+    pub(super) fn start(&mut self, request: &Request, scheduled: PlannedInstant) {
         for queued in self.with_progress(Progress::Waiting) {
             let shares_run = request.wanted == Wanted::Trigger && queued.request.wanted == Wanted::Trigger;
             if queued.request.id == request.id || shares_run {
                 queued.progress = Progress::Running;
                 queued.has_turn = false;
+            } else if matches!(queued.request.wanted, Wanted::Repair { time, .. } if time == scheduled) {
+                queued.progress = Progress::Refused;
             }
         }
+    }
+
+    pub(super) fn note_exit_code(&mut self, code: Option<u8>) {
+        self.with_progress(Progress::Running).for_each(|queued| queued.exit_code = code);
     }
 
     /// A scheduled run has had its turn.
@@ -218,8 +229,19 @@ impl Requests {
     }
 
     pub(super) fn finish<E>(&mut self, run: &Run<E>, outcome: Outcome) {
+        // Nor does a bulk repair follow a failed repair of one of its times.
+        if outcome != Outcome::Succeeded && matches!(run.kind, Kind::Repair | Kind::Backfill) {
+            for queued in self.with_progress(Progress::Waiting) {
+                if let Wanted::RepairAll { first, last, .. } = queued.request.wanted
+                    && (first..=last).contains(&run.scheduled)
+                {
+                    queued.progress = Progress::Refused;
+                }
+            }
+        }
+
         for queued in self.with_progress(Progress::Running) {
-            queued.progress = Progress::Finished(outcome, run.report.exit_code);
+            queued.progress = Progress::Finished(outcome, queued.exit_code.take().or(run.report.exit_code));
 
             // A bulk repair goes on, whether or not its command still waits.
             if let (Wanted::RepairAll { first, .. }, Outcome::Succeeded) =
@@ -255,7 +277,7 @@ impl<E: Expression> Job<E> {
                 queued.progress = Progress::Refused;
             } else if !has_work {
                 queued.progress = Progress::Finished(Outcome::Succeeded, None);
-            } else if queued.stops {
+            } else if queued.stops && queued.repaired > 0 {
                 queued.progress = Progress::Stopped;
             }
         }

@@ -180,13 +180,17 @@ pub struct Ending {
     pub outcome: Outcome,
     /// Whether the work may be done, although the outcome is not a success.
     pub is_uncertain: bool,
+    /// When the attempt ended. An outage may delay the event, and later times were not blocked by the run.
+    pub at: PlannedInstant,
     /// The details.
     pub report: Report,
+    /// The exit code for an operator who waits. Unlike the log, it has that of a command that was stopped.
+    pub exit_code: Option<u8>,
 }
 
 impl From<Outcome> for Ending {
     fn from(outcome: Outcome) -> Self {
-        Self { outcome, is_uncertain: false, report: Report::default() }
+        Self { outcome, is_uncertain: false, at: NEVER, report: Report::default(), exit_code: None }
     }
 }
 
@@ -213,7 +217,7 @@ pub struct Report {
 
 impl Report {
     /// Appends to the note.
-    pub(super) fn add_note(&mut self, note: &str) {
+    pub fn add_note(&mut self, note: &str) {
         let notes = self.note.iter().map(String::as_str).chain([note]);
         self.note = Some(clipped(&Vec::from_iter(notes).join("; "), MAX_TEXT));
     }

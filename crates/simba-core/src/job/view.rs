@@ -51,9 +51,7 @@ impl<E: Expression> Job<E> {
     /// The times that lack a success.
     #[must_use]
     pub fn owed_list(&self) -> OwedList {
-        let is_superseded = |cut: &PlannedInstant| {
-            self.plan.options.latest_only && *cut <= self.superseded && !self.was_damaged
-        };
+        let is_superseded = |cut: &PlannedInstant| self.plan.options.latest_only && *cut <= self.superseded;
         let cut_until = self.cut.filter(|cut| !is_superseded(cut)).max(self.replaced);
         let mut list = OwedList { cut_until, ..OwedList::default() };
         let mut times = BTreeMap::new();

@@ -2,6 +2,9 @@
 //!
 //! A line is `offer,PRIORITY,BALANCE,READY` or `move,SESSION`, followed by the names that it applies to.
 //! Readers ignore other lines, and further values after those.
+//!
+//! The offer for a job begins with `job` instead. Version 0.2.0 ignores it, and later versions compare it
+//! only with its like, so no job moves between the two.
 
 use alloc::{
     collections::BTreeMap,
@@ -25,6 +28,8 @@ pub struct Offer {
     pub balance: bool,
     /// Whether a leader may hand over to it.
     pub is_ready: bool,
+    /// Whether its election has a gate, as that of a job has after version 0.2.0.
+    pub is_job: bool,
 }
 
 /// The offers and moves of one node, or a part of them.
@@ -41,9 +46,10 @@ impl Announcement {
     /// Returns the texts to publish. Each fits into a record, and can be read without the others.
     #[must_use]
     pub fn pages(&self) -> Vec<String> {
-        let offers = self.offers.iter().map(|(Offer { priority, balance, is_ready }, names)| {
+        let offers = self.offers.iter().map(|(Offer { priority, balance, is_ready, is_job }, names)| {
+            let kind = if *is_job { "job" } else { "offer" };
             let priority = priority.as_ref().map_or_default(ToString::to_string);
-            (format!("offer,{priority},{balance},{is_ready}"), names)
+            (format!("{kind},{priority},{balance},{is_ready}"), names)
         });
         let moves = self.moves.iter().map(|(successor, names)| (format!("move,{successor}"), names));
 
@@ -74,11 +80,12 @@ impl Announcement {
 
     fn list_for(&mut self, head: &str) -> Option<&mut Vec<LeaseName>> {
         match head.split(',').collect::<Vec<_>>()[..] {
-            ["offer", priority, balance, is_ready, ..] => {
+            [kind @ ("offer" | "job"), priority, balance, is_ready, ..] => {
                 let offer = Offer {
                     priority: priority.parse().ok(),
                     balance: balance.parse().ok()?,
                     is_ready: is_ready.parse().ok()?,
+                    is_job: kind == "job",
                 };
                 Some(self.offers.entry(offer).or_default())
             }

@@ -152,7 +152,11 @@ impl Engine {
                 placed.restart_delay(now);
             }
 
-            announcement.offers.entry(placed.offer(now)).or_default().push(election.name.clone());
+            announcement
+                .offers
+                .entry(placed.offer(now, election.gate))
+                .or_default()
+                .push(election.name.clone());
             if let Some(outgoing) = &placed.outgoing {
                 announcement.moves.entry(outgoing.to.session).or_default().push(election.name.clone());
             }
@@ -204,10 +208,11 @@ impl Engine {
 
     fn plan_move(&mut self, index: u32, name: &LeaseName, view: &View<'_>) {
         let now = self.now;
+        let Some(gate) = self.elections.get(index).map(|election| election.gate) else { return };
         let Some(placed) = self.placements.all.get_mut(&index) else { return };
         let earlier = placed.outgoing.take();
 
-        let Some(to) = view.ranking.successor(name, view.own, placed.offer(now)) else { return };
+        let Some(to) = view.ranking.successor(name, view.own, placed.offer(now, gate)) else { return };
         if placed.backs_off(now, &to.node) || !view.alive.contains(&to.session) {
             return;
         }

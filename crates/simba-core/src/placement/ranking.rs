@@ -122,7 +122,7 @@ impl Ranking {
     /// The candidate to which a leader with this offer should hand over.
     pub(super) fn successor(&self, name: &LeaseName, leader: SessionId, own: Offer) -> Option<&Candidate> {
         let tiers = self.tiers.get(name)?;
-        let (best, best_tier) = tiers.last_key_value()?;
+        let (best, best_tier) = tiers.iter().rfind(|(offer, _)| offer.is_job == own.is_job)?;
 
         let tier = if own.priority.is_some() && best.priority > own.priority {
             best_tier

@@ -6,7 +6,7 @@ use core::time::Duration;
 use simba_backend::{NodeLabel, SessionId};
 
 use super::{announcement::Offer, ranking::Candidate};
-use crate::time::Instant;
+use crate::{election::gate::Gate, time::Instant};
 
 /// The least time after the first, second, .. move of a lease to one node before the next, in preemption
 /// delays. A restart takes one anyway.
@@ -106,9 +106,10 @@ impl ElectionPlacement {
         self.competing_since.saturating_add(self.preference.preempt_delay).max(self.withdrawn_until)
     }
 
-    pub(super) fn offer(&self, now: Instant) -> Offer {
+    pub(super) fn offer(&self, now: Instant, gate: Gate) -> Offer {
         let Preference { priority, balance, .. } = self.preference;
-        Offer { priority, balance, is_ready: self.is_eligible && now >= self.ready_at() }
+        let is_ready = self.is_eligible && now >= self.ready_at() && gate != Gate::Closed;
+        Offer { priority, balance, is_ready, is_job: gate != Gate::None }
     }
 
     pub(super) fn restart_delay(&mut self, from: Instant) {

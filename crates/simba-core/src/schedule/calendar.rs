@@ -41,12 +41,6 @@ impl Span {
         Self { first: time, last: time, count: 1 }
     }
 
-    /// These times and one more.
-    #[must_use]
-    pub fn extended_to(self, last: PlannedInstant) -> Self {
-        Self { first: self.first, last, count: Self::COUNTED.min(self.count + 1) }
-    }
-
     /// The scheduled time `first`, and those after it up to `until`. `None` if `first` is later.
     pub fn of(calendar: &impl Calendar, first: PlannedInstant, until: PlannedInstant) -> Option<Self> {
         let numbered = (1..=Self::COUNTED).zip(times_from(calendar, first));

@@ -36,15 +36,4 @@ impl Moved {
     pub const fn is_recent(self, now: PlannedInstant) -> bool {
         now.as_millis().abs_diff(self.at.as_millis()) <= MAX_MILLIS
     }
-
-    /// Whether a scheduled time runs whatever the policy, because only the move has made it late.
-    pub(crate) fn owes(self, time: PlannedInstant, now: PlannedInstant) -> bool {
-        time >= self.next_run && now.as_millis().saturating_sub(time.as_millis()) <= MAX_MILLIS
-    }
-
-    /// The last instant that is left to the policy, if the unclaimed times begin before the move.
-    pub(crate) fn cutoff(self, first: PlannedInstant, now: PlannedInstant) -> Option<PlannedInstant> {
-        let before = PlannedInstant::from_millis(self.next_run.as_millis().checked_sub(1)?)?;
-        (first <= before).then_some(before.min(now))
-    }
 }

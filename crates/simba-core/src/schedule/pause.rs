@@ -1,24 +1,13 @@
 //! The pause of a schedule.
 //!
-//! # The problem
-//! An operator pauses a job on all hosts. Once that has returned, no scheduled run may be claimed, whoever
-//! leads and whatever it has read.
-//!
-//! # Wrong answers
-//! * *Read the pause, then claim.* The pause may be written between the two.
-//! * *Delete the pause to resume.* A later leader would take the paused times for missed, and make up for
-//!   them.
-//!
-//! # The idea
-//! The pause is a record with a version. Each claim names the version that the leader has read, and the store
-//! refuses it if the record has another. The record stays after the pause, and no time up to its end is due.
+//! It stays after a resume, because a later leader would otherwise take the paused times for missed.
 //!
 //! # Limits
 //! The end of a pause compares the clocks of the operator and the leader.
 
 use alloc::{format, string::String};
 
-use simba_backend::{PlannedInstant, RecordVersion};
+use simba_backend::PlannedInstant;
 
 use super::text::head;
 
@@ -98,30 +87,5 @@ impl Pause {
     #[must_use]
     pub fn end(&self) -> Option<PlannedInstant> {
         self.resumed.or(self.until)
-    }
-}
-
-/// What a term knows of its schedule's pause.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct KnownPause {
-    pub(crate) version: RecordVersion,
-    /// The schedule was paused at the last read. Only another read changes that.
-    pub(crate) is_active: bool,
-    /// No time up to this one is due.
-    pub(crate) skips_until: Option<PlannedInstant>,
-}
-
-impl KnownPause {
-    pub(crate) fn read(
-        &mut self,
-        version: RecordVersion,
-        pause: Option<&Pause>,
-        (asked_at, now): (PlannedInstant, PlannedInstant),
-    ) {
-        self.version = version;
-        self.is_active = pause.is_some_and(|pause| pause.is_active(asked_at));
-        let end = if self.is_active { Some(asked_at) } else { pause.and_then(Pause::end) };
-        // An operator's clock that is ahead must not prolong the pause.
-        self.skips_until = self.skips_until.max(end.map(|end| end.min(now)));
     }
 }

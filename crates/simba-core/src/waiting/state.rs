@@ -22,6 +22,8 @@ pub enum Wait {
     /// For as long as it takes. It joins the store's queue, or polls.
     #[default]
     Standby,
+    /// As a standby, but only once [its gate](crate::Engine::set_gate) is open.
+    Gated,
     /// Not at all: its caller stops it after the first attempt. It joins no queue.
     Once,
     /// As a lock that is held briefly. Under contention it also uses the store's turnstile.

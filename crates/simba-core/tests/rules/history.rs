@@ -1,9 +1,8 @@
-//! The history of a schedule, and its pause.
+//! What a history of version 0.2.0 means.
 
-use simba_backend::{Claim, Claimed, FencingToken, PlannedInstant, RecordVersion, Repeat};
+use simba_backend::{FencingToken, PlannedInstant};
 use simba_core::schedule::{
-    Account, Agenda, Calendar, History, Missed, OwedList, Pause, Policy, RecordedPlan, Restart, Run,
-    RunOutcome, Span, Step,
+    Account, Calendar, History, OwedList, RecordedPlan, Restart, Run, RunOutcome, Span,
 };
 
 struct Minutes;
@@ -24,60 +23,6 @@ fn at(second: u64) -> PlannedInstant {
 
 fn token(number: u64) -> FencingToken {
     FencingToken::new(number).unwrap()
-}
-
-/// The second term of a schedule whose first one has claimed the first minute.
-fn agenda(missed: Missed, finished: bool) -> Agenda<Minutes> {
-    let last = Claim { planned: at(60), token: token(1), finished };
-    Agenda::new(Minutes, Policy { missed, repeat: Repeat::Unfinished }, token(2), Some(last))
-}
-
-fn pause(since: u64, resumed: Option<u64>) -> Pause {
-    let mut pause = Pause::new(at(since));
-    pause.resumed = resumed.map(at);
-    pause
-}
-
-#[test]
-fn a_pause_uses_up_its_times_and_no_later_one() {
-    for missed in [Missed::Once, Missed::Skip] {
-        let mut agenda = agenda(missed, true);
-        agenda.read_pause(RecordVersion(1), Some(&pause(70, None)), at(600), at(600));
-        assert_eq!(agenda.step(at(600)), Step::Wait(at(660)));
-        // The leader learns of the resume only when the next time has come.
-        agenda.read_pause(RecordVersion(2), Some(&pause(70, Some(659))), at(661), at(661));
-        assert_eq!(agenda.step(at(661)), Step::Claim { planned: at(660), missed: 0 });
-    }
-}
-
-#[test]
-fn a_time_that_passes_during_a_slow_read_is_not_made_up() {
-    let mut agenda = agenda(Missed::Once, true);
-    agenda.read_pause(RecordVersion(2), Some(&pause(70, Some(601))), at(599), at(602));
-    assert_eq!(agenda.step(at(602)), Step::Wait(at(660)));
-}
-
-#[test]
-fn an_operators_clock_neither_prolongs_a_pause_nor_has_its_times_made_up() {
-    for resumed in [5, 900_000] {
-        let mut agenda = agenda(Missed::Once, true);
-        agenda.read_pause(RecordVersion(1), Some(&pause(resumed, None)), at(600), at(600));
-        assert!(agenda.is_paused());
-        agenda.read_pause(RecordVersion(2), Some(&pause(resumed, Some(resumed))), at(610), at(610));
-        assert_eq!(agenda.step(at(610)), Step::Wait(at(660)));
-    }
-}
-
-#[test]
-fn an_interrupted_run_restarts_after_the_pause() {
-    let mut agenda = agenda(Missed::Once, false);
-    agenda.read_pause(RecordVersion(1), Some(&pause(70, None)), at(600), at(600));
-    assert_eq!((agenda.step(at(600)), agenda.by_hand(at(600))), (Step::Wait(at(660)), None));
-    agenda.read_pause(RecordVersion(2), Some(&pause(70, Some(605))), at(610), at(610));
-    assert_eq!(agenda.step(at(610)), Step::Claim { planned: at(60), missed: 0 });
-    assert!(agenda.is_still_due(at(60), at(60)) && !agenda.is_still_due(at(600), at(600)));
-    agenda.claimed(at(60), Claimed::Granted, true);
-    assert_eq!(agenda.step(at(611)), Step::Wait(at(660)));
 }
 
 fn run(second: u64, term: u64, outcome: RunOutcome) -> Run {
@@ -102,7 +47,7 @@ fn a_change_of_the_history_may_be_repeated() {
 fn a_late_report_corrects_an_interruption() {
     let mut history = History::default();
     history.record(run(60, 1, RunOutcome::Running));
-    history.lead(RecordedPlan::new("every 60s".into(), at(70), token(2)));
+    history.settle(None, |term| term == token(2));
     assert_eq!((history.runs[0].outcome, history.failures), (RunOutcome::Interrupted, 1));
     history.record(run(60, 1, RunOutcome::Succeeded));
     assert_eq!((history.runs.len(), history.failing_since, history.last_success), (1, None, Some(at(61))));
@@ -242,9 +187,6 @@ fn each_failed_time_is_listed_unless_the_list_says_that_it_is_cut_there() {
         assert_eq!(listed, Vec::from_iter((dropped + 1..=minute).map(|minute| at(minute * 60))));
         assert_eq!(list.cut_until, (dropped > 0).then(|| at(dropped * 60)));
     }
-
-    assert!(history.drop_oldest());
-    assert_eq!(owed_at(&history, 150).cut_until, Some(at(31 * 60)));
 }
 
 #[test]
@@ -297,10 +239,10 @@ fn a_time_whose_restart_has_ended_does_not_return_to_the_list() {
 #[test]
 fn a_run_that_was_given_up_stays_so_under_other_settings() {
     let interrupted = Run::new(at(60), token(1), RunOutcome::Interrupted);
-    for (restarted, expected) in [(None, Restart::Never), (Some(at(60)), Restart::Expected)] {
+    for (is_given_up, expected) in [(true, Restart::Never), (false, Restart::Expected)] {
         let mut history = History::default();
         history.record(interrupted.clone());
-        history.give_up_interrupted(token(2), restarted);
+        history.runs[0].given_up = is_given_up;
 
         // Its own leader reports it late.
         history.record(interrupted.clone());
@@ -319,7 +261,7 @@ fn long_after_an_interruption(restart: Option<RunOutcome>) -> (History, Run) {
         history.record(Run::new(at(minute * 60), token(2), RunOutcome::Succeeded));
     }
 
-    history.give_up_interrupted(token(3), None);
+    history.runs[History::KEPT].given_up = restart.is_none();
     let [interruption] = history.runs[History::KEPT..].to_vec().try_into().unwrap();
     (history, interruption)
 }
@@ -328,7 +270,6 @@ fn long_after_an_interruption(restart: Option<RunOutcome>) -> (History, Run) {
 fn a_restarted_run_is_not_given_up_after_its_restart_has_left_the_history() {
     for outcome in [RunOutcome::Succeeded, RunOutcome::Ended, RunOutcome::Cancelled] {
         let (mut history, interruption) = long_after_an_interruption(Some(outcome));
-        assert!(!interruption.given_up, "{outcome:?}");
         assert_eq!(history.is_no_longer_owed(&interruption), outcome != RunOutcome::Cancelled);
 
         // As a leader of version 0.1.8 has left it.
@@ -342,22 +283,6 @@ fn an_old_interruption_without_a_restart_is_still_given_up() {
     let (history, interruption) = long_after_an_interruption(None);
     assert_eq!(history.restart_of(&interruption, true), Restart::Never);
     assert!(!history.is_no_longer_owed(&interruption));
-}
-
-#[test]
-fn a_manual_run_is_not_dated_after_a_claim_from_a_clock_that_was_far_ahead() {
-    let agenda = |second| {
-        let last = Claim { planned: at(second), token: token(1), finished: true };
-        Agenda::new(
-            Minutes,
-            Policy { missed: Missed::Once, repeat: Repeat::Unfinished },
-            token(2),
-            Some(last),
-        )
-    };
-
-    assert!(agenda(660).by_hand(at(630)) > Some(at(660)), "ordinary skew");
-    assert_eq!(agenda(259_200).by_hand(at(630)), None);
 }
 
 fn latest_only() -> History {

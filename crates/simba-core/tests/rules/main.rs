@@ -17,7 +17,6 @@ mod quarantine;
 mod queues;
 mod rig;
 mod sessions;
-mod spans;
 mod succession;
 mod takeover;
 mod timing;

@@ -6,7 +6,7 @@
 //! first, and its time limit starts when it goes out.
 
 use simba_backend::{
-    ClaimRequest, Claimed, Claims, DynBackend, Effect, Failure, FailureKind, Grant, LeaseName,
+    ClaimRequest, Claimed, DynBackend, Effect, Failure, FailureKind, Grant, LeaseName,
     PlannedInstant, RecordKind, RecordPage, RecordVersion, RecordWrite, Repeat, SessionId,
 };
 use simba_core::call_queue::{End, Kind};
@@ -36,7 +36,7 @@ impl Shared {
 
         let task = async move |access: Access| {
             // The end of a run is recorded even if nobody waits for that any more.
-            if reply.is_closed() && !matches!(kind, Kind::Finish | Kind::WriteRecord) {
+            if reply.is_closed() && kind != Kind::WriteRecord {
                 return End::Unmeasured;
             }
 
@@ -69,22 +69,6 @@ impl Shared {
             // Without a session there is no lease either.
             None => Ok(Some(Claimed::NotOwner)),
         });
-        or_closed(reply.await)
-    }
-
-    /// Marks a run as finished. Returns whether it was still the last one claimed.
-    pub(crate) async fn finish(&self, grant: Grant, planned: PlannedInstant) -> Result<bool, Failure> {
-        let limit = self.timing.renew();
-        let reply = self.call_store(Kind::Finish, limit, async move |store, _| {
-            store.finish(&grant, planned, limit).await
-        });
-        or_closed(reply.await)
-    }
-
-    pub(crate) async fn claims_of(&self, names: Vec<LeaseName>) -> Result<Claims, Failure> {
-        let limit = self.timing.renew();
-        let reply = self
-            .call_store(Kind::ReadClaim, limit, async move |store, _| store.claims_of(&names, limit).await);
         or_closed(reply.await)
     }
 

@@ -293,7 +293,7 @@ events! {
     }
     HistoryNotSaved = "history_not_saved" {
         { name, why } => WARN(lease = %name, %why),
-            Warning.says("cannot write the run history; the runs continue").cause(why).lease(name);
+            Warning.says("cannot write the job's record, so no run starts; retrying").cause(why).lease(name);
     }
     ScheduleNotice = "schedule_notice" {
         { name, planned: Some(planned), what } => WARN(lease = %name, planned = %date(planned)),

@@ -65,6 +65,9 @@ pub(crate) trait Finisher: Any + fmt::Debug + Send + Sync {
     /// Whether a step is in progress.
     fn is_busy(&self) -> bool;
 
+    /// Why no step can begin on this node, although it may have a session.
+    fn trouble(&self, election: &Contender) -> Option<String>;
+
     /// Whether a shutdown would let a step continue in its term.
     fn delays_stop(&self, client: &Shared) -> bool;
 }
@@ -371,6 +374,10 @@ impl Registration for Contender {
         if let Some(finisher) = self.finisher() {
             finisher.stop_starting();
         }
+    }
+
+    fn trouble(&self) -> Option<String> {
+        self.finisher()?.trouble(self)
     }
 
     fn has_work_to_finish(&self) -> bool {

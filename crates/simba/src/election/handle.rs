@@ -183,7 +183,7 @@ impl Election {
     /// releases the lease, and calls the listener.
     ///
     /// A schedule first gives its run the [grace period](Simba::set_grace), if you have set one. Otherwise
-    /// it waits only for a run that is being claimed.
+    /// it waits only for a run that is starting.
     ///
     /// The stop starts with the call, whether or not you await the result. The result resolves after the last
     /// callback. Then you can use the name again. You may call `stop` again, even after the end.

@@ -5,6 +5,7 @@
 
 use futures_channel::mpsc;
 use simba_backend::LeaseName;
+use simba_core::Wait;
 use std::sync::Arc;
 
 use super::{
@@ -31,16 +32,10 @@ impl Mailbox {
         name: LeaseName,
         reader: Reader,
         finishes: HandoverWait,
+        wait: Wait,
     ) -> Result<Self, Error> {
         let (sender, queue) = mpsc::unbounded();
-        let contender = Reporter::start(
-            client.shared(),
-            name,
-            Some(sender),
-            reader,
-            finishes,
-            simba_core::Wait::Standby,
-        )?;
+        let contender = Reporter::start(client.shared(), name, Some(sender), reader, finishes, wait)?;
         Ok(Self { queue, contender, is_over: false, client: client.clone() })
     }
 

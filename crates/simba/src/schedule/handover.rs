@@ -1,144 +1,212 @@
-//! Passes the next run on when a leader gives up its term: for a stop, a drain, a step-down or a move.
+//! What a leader says about itself in each event, and what it writes when it gives up its term.
 //!
-//! The runner keeps the time of its next run here. If that time has come, the run only waits: for its lock,
-//! its jitter or a manual run. When the term ends gracefully, the time goes into the history before the lease
-//! is released. After a crash nothing does, and the next leader follows its policy for missed runs.
+//! When a term ends gracefully, the end of its last attempt is written before the lease is released. So is a
+//! handover, which keeps a waiting run from the next leader's policy for missed runs. A failed write is
+//! repeated for as long as the engine keeps the lease. Otherwise a pooler that restarts during a deploy would
+//! be enough to lose a run, or to repeat one.
 //!
-//! If that policy could drop the run, or a retry is pending, a failed write is repeated for as long as the
-//! engine keeps the lease. Otherwise a pooler that restarts during a deploy would be enough to lose it.
-//!
-//! A store that forgets writes in a crash also gets a note of each graceful end. Without it, a new process
-//! could not tell a host that was shut down from a run whose claim the store has lost.
+//! A store that forgets writes in a crash gets every handover. Without it, a new process could not tell a
+//! host that was shut down from a run whose start the store has lost.
 
-use std::sync::{
-    Arc, Mutex,
-    atomic::{AtomicBool, Ordering},
-};
+use std::sync::{Arc, Mutex, MutexGuard};
 
-use simba_backend::PlannedInstant;
+use simba_backend::{FailureKind, PlannedInstant};
 use simba_core::{
-    FailureStreak, Instant,
-    schedule::{Missed, Moved},
+    Instant,
+    job::{self, HANDOVER},
+    schedule::{Calendar, Missed},
 };
+use simba_parse::When;
+use tokio_util::sync::CancellationToken;
 
 use super::{
+    alerts,
+    job_status::between,
+    record::{Job, JobEvent, JobRecord},
     runs::Runs,
-    stored::journal::{Change, Journal},
 };
-use crate::{election::Term, runtime::wait::lock, schedule::job_status::between};
+use crate::{election::Term, error::Error, runtime::wait::lock};
 
-/// The next run of one term, whichever definitions of the schedule lead in it.
-pub(super) struct NextRun {
+/// One term of a schedule, whichever definitions lead in it.
+pub(super) struct Tenure {
     term: Term,
-    time: Mutex<Option<PlannedInstant>>,
-    /// Whether the next leader would run that time even without a record.
-    catches_up: AtomicBool,
+    record: JobRecord,
+    state: Mutex<State>,
 }
 
-impl NextRun {
-    /// Returns that of this term. `latest` is that of the schedule's latest term so far.
+/// The newest definition, as the record gets it.
+pub(super) struct Definition {
+    pub(super) plan: job::Plan<When>,
+    pub(super) enabled_since: PlannedInstant,
+    pub(super) defined_since: PlannedInstant,
+    /// Once it is cancelled, no retry starts.
+    pub(super) ending: CancellationToken,
+}
+
+pub(super) struct State {
+    definition: Definition,
+    /// See [`job::Term::awake_since`].
+    pub(super) awake_since: PlannedInstant,
+    /// The end of the initial delay.
+    pub(super) delayed_until: Option<Instant>,
+    /// Whether the term has read the record, and may send events.
+    pub(super) has_begun: bool,
+    /// It steps down for a fault that may last for days, so the policy for missed runs decides.
+    pub(super) has_given_up: bool,
+}
+
+impl Tenure {
+    /// Returns that of this term, with this definition. `latest` is that of the schedule's latest term so
+    /// far.
     pub(super) fn of(
         latest: &Mutex<Option<Arc<Self>>>,
-        journal: &Arc<Journal>,
+        record: &JobRecord,
         runs: &Arc<Runs>,
         term: &Term,
-        missed: Missed,
+        definition: Definition,
     ) -> Arc<Self> {
-        let catches_up = matches!(missed, Missed::Once | Missed::UpTo(_));
         let mut current = lock(latest);
-        if let Some(next_run) = current.as_ref().filter(|next_run| next_run.term.id() == term.id()) {
-            next_run.catches_up.store(catches_up, Ordering::Relaxed);
-            return Arc::clone(next_run);
+        if let Some(tenure) = current.as_ref().filter(|tenure| tenure.term.id() == term.id()) {
+            tenure.define(definition);
+            return Arc::clone(tenure);
         }
 
-        let next_run =
-            Arc::new(Self { term: term.clone(), time: Mutex::default(), catches_up: catches_up.into() });
-        let handover = Arc::clone(&next_run);
-        let journal = Arc::clone(journal);
-        let runs = Arc::clone(runs);
+        let state = State {
+            definition,
+            awake_since: term.shared().clock.wall(),
+            delayed_until: None,
+            has_begun: false,
+            has_given_up: false,
+        };
+        let tenure = Arc::new(Self { term: term.clone(), record: record.clone(), state: Mutex::new(state) });
 
-        // The runner may be dropped with its term, so a task of its own keeps the lease for the write.
+        // The runner may be dropped with its term, so a task of its own keeps the lease for the writes.
         let work = term.enter();
+        let leaving = Arc::clone(&tenure);
+        let runs = Arc::clone(runs);
         term.shared().spawn(async move {
-            handover.pass_on(&journal, &runs).await;
+            if !leaving.term.revoked().await.is_loss() {
+                Box::pin(leaving.hand_over(&runs)).await;
+            }
             drop(work);
         });
-        Arc::clone(current.insert(next_run))
+        Arc::clone(current.insert(tenure))
     }
 
-    pub(super) fn get(&self) -> Option<PlannedInstant> {
-        *lock(&self.time)
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
     }
 
-    pub(super) fn set(&self, time: Option<PlannedInstant>) {
-        *lock(&self.time) = time;
+    pub(super) fn define(&self, definition: Definition) {
+        self.state().definition = definition;
     }
 
-    /// Notes the first time after a run, unless an earlier one waits or the next leader catches up anyway.
-    pub(super) fn set_after_run(&self, time: Option<PlannedInstant>) {
-        if !self.catches_up.load(Ordering::Relaxed) {
-            self.set(self.get().or(time));
+    /// Writes the newest definition now, because the runner is busy with an attempt or waits for its retry.
+    pub(super) fn announce(&self) {
+        if self.term.is_valid() && self.state().has_begun {
+            self.record.post(JobEvent::Lead(self.describe()));
         }
     }
 
-    async fn pass_on(&self, journal: &Arc<Journal>, runs: &Runs) {
-        if self.term.revoked().await.is_loss() {
+    /// This leader, for an event.
+    pub(super) fn describe(&self) -> job::Term<When> {
+        let shared = self.term.shared();
+        let routes = alerts::routes_of(shared, self.term.name());
+        let mut state = self.state();
+        // After a clock that was ahead, the times until then must not be missed.
+        state.awake_since = state.awake_since.min(shared.clock.wall());
+
+        let mut plan = state.definition.plan.clone();
+        if state.definition.ending.is_cancelled() {
+            plan.options.retries = 0;
+        }
+        job::Term {
+            token: self.term.token(),
+            node: shared.node.clone(),
+            plan,
+            routes,
+            enabled_since: state.definition.enabled_since,
+            defined_since: state.definition.defined_since,
+            awake_since: state.awake_since,
+            is_delayed: state.delayed_until > Some(shared.clock.now()),
+            writes_lost_until: shared.store.forgotten_until(),
+        }
+    }
+
+    async fn hand_over(&self, runs: &Runs) {
+        if !self.state().has_begun {
             return;
         }
 
-        if self.term.shared().store.is_volatile() {
-            journal.change(Change::Stops(self.term.token()));
-        }
-
-        // The program may exit before the journal repeats a write that has failed.
-        journal.flush();
-
-        // The work may never return, so the first record does not wait for it.
+        // The work may never return, so the first write does not wait for it.
         let deadline = lock(&self.term.shared().engine).session().deadline;
         let was_running = runs.is_running();
-        self.record(journal, deadline).await;
+        self.write(deadline).await;
 
         // The work keeps the lease until it returns, and the next run may become due meanwhile.
         if was_running {
             runs.idle().await;
-            self.record(journal, deadline).await;
-        }
-
-        // Otherwise the next leader could run a time that this one has reported as missed, skip the first
-        // times of a new expression, or drop a retry. The journal reports a failure.
-        while journal.has_unsaved_decision() {
-            drop(journal.saved().await);
-            if !journal.has_unsaved_retry() || !self.may_repeat_write(journal, deadline).await {
-                return;
-            }
+            self.write(deadline).await;
         }
     }
 
-    /// Pauses after a failed write, and returns whether another one may succeed in time.
-    async fn may_repeat_write(&self, journal: &Journal, deadline: Option<Instant>) -> bool {
+    async fn write(&self, deadline: Option<Instant>) {
         let shared = self.term.shared();
-        if !journal.awaits_store() {
+        let left = deadline.map_or_default(|deadline| deadline.saturating_since(shared.clock.now()));
+        tokio::select! {
+            biased;
+            () = self.write_until_done() => {}
+            // In a block, so that a handover without a write sets no timer.
+            () = async { shared.sleep_on_clock(left).await } => {}
+        }
+    }
+
+    async fn write_until_done(&self) {
+        let shared = self.term.shared();
+        loop {
+            let event = JobEvent::HandOver(self.describe());
+            let mut written = Ok(());
+            if self.is_worth_a_write(&event) {
+                written = self.record.send(event).await.map(drop);
+            }
+            self.record.repeat_switch_off();
+            if written.is_ok() && self.record.has_posted_decision() {
+                written = self.record.flush().await;
+            }
+
+            // The record reports a failure.
+            let Err(Error::Store(failure)) = written else { return };
+            if matches!(failure.kind, FailureKind::Denied | FailureKind::Unsuitable) {
+                return;
+            }
+            shared.sleep_on_clock(shared.timing.renew() / 10).await;
+        }
+    }
+
+    /// Whether the next leader would do something else without this handover. A node may leave thousands of
+    /// jobs at once.
+    fn is_worth_a_write(&self, handover: &JobEvent) -> bool {
+        let shared = self.term.shared();
+        let stored = self.record.job();
+        let Some(job) = self.record.draft(handover).job.filter(|job| job.token == self.term.token()) else {
+            return false;
+        };
+        if stored.as_ref().is_some_and(|stored| stored.token == job.token && stored.has_moved) {
             return false;
         }
 
-        shared.sleep_on_clock(shared.timing.renew() / 10).await;
-        Some(shared.clock.now()) < deadline
-    }
+        let now = shared.clock.wall();
+        let is_near = job.plan.when.next_after(now).is_some_and(|next| between(now, next) < HANDOVER);
+        let catches_up =
+            stored.is_some() && matches!(job.plan.options.missed, Missed::Once | Missed::UpTo(_));
+        let passes_run_on = !job.open.is_empty() || (is_near && !catches_up);
+        let has_retry = |job: &Job| job.run.as_ref().is_some_and(|run| run.retry.is_some());
+        let has_decided = stored.is_some_and(|stored| {
+            (&stored.plan.when, stored.cursor, has_retry(&stored))
+                != (&job.plan.when, job.cursor, has_retry(&job))
+        });
 
-    async fn record(&self, journal: &Arc<Journal>, deadline: Option<Instant>) {
-        // A run that is further ahead needs no write, because a standby takes over in time.
-        let shared = self.term.shared();
-        let renew = shared.timing.renew();
-        let is_near =
-            |time: &PlannedInstant| between(shared.clock.wall(), *time) < FailureStreak::cooldown(renew);
-
-        while let Some(time) = self.get().filter(is_near) {
-            journal.change(Change::HandsOver(self.term.token(), Moved::new(shared.clock.wall(), time)));
-            // The journal reports a failure.
-            drop(journal.saved().await);
-            if self.catches_up.load(Ordering::Relaxed) || !self.may_repeat_write(journal, deadline).await {
-                return;
-            }
-        }
+        let is_needed = passes_run_on || has_decided || shared.store.is_volatile();
+        is_needed && !self.state().has_given_up
     }
 }

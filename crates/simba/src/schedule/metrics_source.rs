@@ -1,27 +1,21 @@
 //! The status of a schedule for this node's metrics, without a call to the store at scrape time.
 //!
-//! The leader has the history, and polls the pause. After its term it keeps reporting until another node
+//! The leader has a copy of the record. After its term it keeps reporting until another node
 //! leads, so that a lone node's alerts do not resolve while it steps down.
 
-use std::{
-    sync::{
-        Arc, Mutex, OnceLock, Weak,
-        atomic::{AtomicUsize, Ordering},
-    },
-    time::Duration,
+use std::sync::{
+    Arc, Mutex, OnceLock, Weak,
+    atomic::{AtomicUsize, Ordering},
 };
 
-use simba_backend::{FencingToken, LeaseName, PlannedInstant, RecordKind, RecordVersion};
-use simba_core::schedule::{Pause, RunOutcome};
-use simba_parse::When;
+use simba_backend::{FencingToken, LeaseName, PlannedInstant};
 
-use super::stored::{history, journal::Journal};
+use super::{job_status::Status, record::JobRecord};
 use crate::{
     client::Inspector,
     driver::counters::{Outcome, Times},
     error::Error,
     runtime::wait::lock,
-    schedule::job_status::{Facts, Status},
 };
 
 /// The bounds for runs of a schedule.
@@ -63,11 +57,7 @@ pub(crate) struct Reported {
 
 #[derive(Debug)]
 pub(super) struct MetricsSource {
-    when: Mutex<When>,
-    journal: Arc<Journal>,
-    pause: Mutex<Option<Pause>>,
-    /// `None` if the leader's last read has failed.
-    pause_version: Mutex<Option<RecordVersion>>,
+    record: JobRecord,
     /// This node's latest term, until another node has led.
     last_term: Mutex<Option<FencingToken>>,
     /// The rounds that this node has stood by since that term.
@@ -75,51 +65,13 @@ pub(super) struct MetricsSource {
 }
 
 impl MetricsSource {
-    pub(super) fn new(when: &When, journal: &Arc<Journal>) -> Arc<Self> {
-        Arc::new(Self {
-            when: Mutex::new(when.clone()),
-            journal: Arc::clone(journal),
-            pause: Mutex::default(),
-            pause_version: Mutex::default(),
-            last_term: Mutex::default(),
-            rounds: AtomicUsize::new(0),
-        })
+    pub(super) fn new(record: &JobRecord) -> Arc<Self> {
+        Arc::new(Self { record: record.clone(), last_term: Mutex::default(), rounds: AtomicUsize::new(0) })
     }
 
-    pub(super) fn set_when(&self, when: &When) {
-        *lock(&self.when) = when.clone();
-    }
-
-    /// Reads what others may have changed: in a new term, or if a poll is due.
-    pub(super) async fn refresh_as_leader(&self, term: FencingToken, is_poll_due: bool) {
+    pub(super) fn lead(&self, term: FencingToken) {
         self.rounds.store(0, Ordering::Relaxed);
-        let previous_term = lock(&self.last_term).replace(term);
-        if previous_term == Some(term) && !is_poll_due {
-            return;
-        }
-
-        let read = self.journal.read(RecordKind::PAUSE).await.ok();
-        let version = read.as_ref().map(|record| RecordVersion::of(record.as_ref()));
-        let known_version = std::mem::replace(&mut *lock(&self.pause_version), version);
-        if let Some(record) = read {
-            *lock(&self.pause) = history::pause(record.as_ref());
-        }
-
-        // `mark_done` rewrites the pause.
-        let may_be_marked = version != known_version && version > Some(RecordVersion::NONE);
-        if may_be_marked || self.awaits_former_leader() {
-            // After a failure the next poll tries again.
-            drop(self.journal.reload().await);
-        }
-    }
-
-    pub(super) fn pause_version(&self) -> Option<RecordVersion> {
-        *lock(&self.pause_version)
-    }
-
-    /// Whether the former leader may still record how its last run really ended.
-    pub(super) fn awaits_former_leader(&self) -> bool {
-        self.journal.history().runs.first().is_some_and(|run| run.outcome == RunOutcome::Interrupted)
+        *lock(&self.last_term) = Some(term);
     }
 
     /// Whether no other node is known to have led since this one.
@@ -140,11 +92,11 @@ impl MetricsSource {
         let round = self.rounds.fetch_add(1, Ordering::Relaxed);
 
         let refresh = async || -> Result<bool, Error> {
-            if holder > Some(own) || self.journal.reload().await?.plan.is_none_or(|plan| plan.token != own) {
+            if holder > Some(own)
+                || self.record.read().await?.job().is_none_or(|job| job.token != own || job.is_retired())
+            {
                 return Ok(false);
             }
-            let pause = self.journal.read(RecordKind::PAUSE).await?;
-            *lock(&self.pause) = history::pause(pause.as_ref());
 
             // A drained node makes no attempts, and a leader may record no plan. This read cannot share its
             // call with others, so it is rare, and a successor first gets time to record one.
@@ -162,19 +114,21 @@ impl MetricsSource {
     }
 
     fn report(&self, now: PlannedInstant, leads: bool) -> Reported {
-        let when = lock(&self.when).clone();
-        let history = self.journal.history();
-        let pause = lock(&self.pause).clone();
-        let led_for = leads.then_some(Duration::ZERO);
-        let last_claim = self.journal.last_seen.claim();
-        let facts =
-            Facts { when: Some(&when), history: &history, last_claim, pause: pause.as_ref(), led_for };
+        let Some(job) = self.record.job().filter(|job| !job.is_converting) else {
+            return Reported::default();
+        };
+        let last_success = job.health.last_success;
+        let last_term = *lock(&self.last_term);
+        if !leads && last_term.is_none() {
+            return Reported { last_success, ..Reported::default() };
+        }
 
-        let is_current = leads || self.has_led_last();
+        let leader = leads.then(|| last_term.map_or(job.token, |own| own.max(job.token)));
+        let job = job.viewed(now, job.ended(leader));
         Reported {
-            status: is_current.then(|| facts.status(now)),
-            owed_times: if is_current { facts.owed_list(now).count() } else { 0 },
-            last_success: history.last_success,
+            status: Some(Status::of_record(&job, leader, now)),
+            owed_times: job.owed_list().count(),
+            last_success,
         }
     }
 }

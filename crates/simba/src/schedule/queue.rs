@@ -5,7 +5,7 @@
 //!
 //! # Wrong answers
 //! * *Let them race for the lock.* The upload may win, and copy yesterday's dump.
-//! * *Sort the runs that wait.* The dump does not wait yet while its leader still reads the ledger.
+//! * *Sort the runs that wait.* The dump does not wait yet while its leader still reads the record.
 //! * *Keep a place while another node has the lock.* One busy lock would stop all jobs of this node.
 //!
 //! # The idea
@@ -30,16 +30,17 @@ use std::{
 use simba_backend::{LeaseName, PlannedInstant};
 use simba_core::{
     Instant,
-    schedule::{Calendar, Missed, has_time},
+    job::Kind,
+    schedule::{Calendar, Missed},
 };
 use simba_parse::{ScheduleError, ScheduleOptions, When};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use super::stored::last_seen::LastSeen;
+use super::record::LocalCopy;
 use crate::{runtime::wait::lock, schedule::job_status::between};
 
-/// How long it counts that a standby has missed no run. This node may read a new claim at any time.
+/// How long it counts that a standby has missed no run. This node may read its record at any time.
 const STANDBYS_KNOWN_FOR: Duration = Duration::from_secs(1);
 
 /// How far a schedule is from running.
@@ -165,29 +166,29 @@ struct Job {
     name: LeaseName,
     when: When,
     options: ScheduleOptions,
-    last_seen: Arc<LastSeen>,
+    copy: Arc<LocalCopy>,
     ending: CancellationToken,
     advanced: Notify,
 }
 
 impl Job {
-    /// The first past time that its next leader may run, by the last claim that this node has seen.
+    /// The first past time that its next leader may run, by this node's copy of its record.
     fn first_missed(&self, now: PlannedInstant) -> Option<PlannedInstant> {
         let latest = self.when.last_until(now)?;
-        let Some(claim) = self.last_seen.claim() else { return Some(PlannedInstant::default()) };
-
-        let is_scheduled = has_time(&self.when, claim.planned);
-        if self.options.at_least_once && !claim.finished && is_scheduled {
-            return Some(claim.planned);
+        let Some(job) = self.copy.job() else { return Some(PlannedInstant::default()) };
+        let unfinished = job.restart.iter().chain(&job.run).find(|run| run.kind == Kind::Scheduled);
+        let restart = unfinished.filter(|_| self.options.at_least_once).map(|run| run.scheduled);
+        if let Some(time) = restart.or(job.open.first()) {
+            return Some(time);
         }
 
         let missed = match self.options.missed {
             Missed::Skip => None,
             Missed::YoungerThan(age) if between(latest, now) > age => None,
-            Missed::UpTo(_) => self.when.next_after(claim.planned),
+            Missed::UpTo(_) => self.when.next_after(job.cursor),
             _ => Some(latest),
         };
-        missed.filter(|missed| claim.planned < *missed)
+        missed.filter(|missed| job.cursor < *missed)
     }
 }
 
@@ -371,7 +372,7 @@ impl Member {
         name: LeaseName,
         when: &When,
         options: &ScheduleOptions,
-        last_seen: Arc<LastSeen>,
+        copy: Arc<LocalCopy>,
         ending: CancellationToken,
     ) -> Result<Self, ScheduleError> {
         let mut table = lock(&queue.0);
@@ -381,7 +382,7 @@ impl Member {
             name,
             when: when.clone(),
             options: options.clone(),
-            last_seen,
+            copy,
             ending,
             advanced: Notify::new(),
         });
@@ -426,11 +427,6 @@ impl Member {
     /// Notes that this node no longer leads the schedule.
     pub(super) fn stand_by(&self) {
         self.set(QueueStage::Standby, PlannedInstant::default());
-    }
-
-    /// Lets all other runs go first, while this schedule sleeps for a reason of its own.
-    pub(super) fn step_aside(&self) {
-        self.set(QueueStage::Idle, PlannedInstant::MAX);
     }
 
     /// Enters [`QueueStage::Queued`] or [`QueueStage::Locked`], and waits until the queue moves the run on.

@@ -28,7 +28,7 @@ pub trait Starter {
     fn start(&mut self, job: &Self::Job) -> Result<Self::Handle, Self::Error>;
 
     /// [Replaces](super::Schedule::replace) its definition.
-    fn replace(&self, handle: &Self::Handle, former: &Self::Job, job: &Self::Job) -> Result<(), Self::Error>;
+    fn replace(&self, handle: &Self::Handle, job: &Self::Job) -> Result<(), Self::Error>;
 
     /// Begins to [stop it after its run](crate::Election::stop_after_run).
     fn stop_after_run(&self, handle: &Self::Handle);
@@ -120,7 +120,7 @@ impl<S: Starter> Roster<S> {
 
     fn define(&mut self, name: &LeaseName, job: S::Job) -> Result<(), S::Error> {
         match (self.started.get(name), self.wanted.get(name)) {
-            (Some((handle, Phase::Running)), Some(former)) => self.starter.replace(handle, former, &job)?,
+            (Some((handle, Phase::Running)), Some(_)) => self.starter.replace(handle, &job)?,
             // It starts again when its run has finished.
             (Some(_), _) => {}
             (None, _) => drop(self.started.insert(name.clone(), (self.starter.start(&job)?, Phase::Running))),

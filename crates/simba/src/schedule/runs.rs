@@ -37,10 +37,11 @@ pub(super) struct Runs {
 #[derive(Debug, Default)]
 struct RunState {
     is_running: bool,
-    /// The run may be claimed, and the user's work has not been called yet.
+    /// Its start may be written, and the user's work has not been called yet.
     is_starting: bool,
-    /// Each try of its claim has failed without an effect, so the next leader can still run it.
-    is_unclaimed: bool,
+    /// The end of the term would cost it nothing: its start has failed without an effect, or only the write
+    /// of its end is left.
+    is_expendable: bool,
     /// The handovers that hold runs back.
     handovers: u32,
     /// How often all handovers were called off.
@@ -99,7 +100,7 @@ impl Drop for RunGuard<'_> {
             let mut state = lock(&self.0.state);
             state.is_running = false;
             state.is_starting = false;
-            state.is_unclaimed = false;
+            state.is_expendable = false;
             state.retry = None;
         }
         self.0.changed.notify_waiters();
@@ -142,8 +143,8 @@ impl Runs {
         lock(&self.state).is_starting
     }
 
-    pub(super) fn set_unclaimed(&self, is_unclaimed: bool) {
-        lock(&self.state).is_unclaimed = is_unclaimed;
+    pub(super) fn set_expendable(&self, is_expendable: bool) {
+        lock(&self.state).is_expendable = is_expendable;
         self.changed.notify_waiters();
     }
 
@@ -199,8 +200,8 @@ impl Runs {
         state.is_running && (state.is_starting || state.is_stop_delayed || !grace.is_zero())
     }
 
-    /// Resolves when a run that was starting has had its time, or the store has not granted its claim by the
-    /// deadline.
+    /// Resolves when a run that was starting has had its time, or the store has not confirmed its start by
+    /// the deadline.
     pub(super) async fn late_run_expired(&self, shared: &Shared) {
         tokio::select! {
             biased;
@@ -235,8 +236,8 @@ impl Runs {
     }
 
     /// Waits until the end of the term would cost no run.
-    pub(super) async fn nothing_claimed(&self) {
-        self.until(|state| !state.is_running || state.is_unclaimed).await;
+    pub(super) async fn nothing_to_lose(&self) {
+        self.until(|state| !state.is_running || state.is_expendable).await;
     }
 
     async fn until(&self, holds: impl Fn(&RunState) -> bool) {

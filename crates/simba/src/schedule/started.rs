@@ -9,9 +9,10 @@ use std::{
 use simba_backend::LeaseName;
 
 use super::{
+    handover::Tenure,
     plan::{Context, Plan},
     readiness, runner,
-    stored::journal::Change,
+    upgrade::gate,
     watcher::Watcher,
 };
 use crate::{
@@ -61,8 +62,9 @@ impl StartedSchedule {
         lock(&contender.shared.extension::<Registry>().0)
             .insert(contender.name.clone(), Arc::downgrade(self));
 
-        // A node that is drained, or sees no leader, may not read the history for a long time.
-        self.context.journal.switch_on(self.plan().started_at);
+        // A node that is drained, or sees no leader, may not read the record for a long time.
+        self.context.record.switch_on();
+        gate::admit(&self.context.client, &self.context.record, contender);
         self.start_watchers(contender, &self.plan());
     }
 
@@ -81,47 +83,42 @@ impl StartedSchedule {
     /// [`lead`](Self::lead) again, in the same term.
     pub(super) fn replace(&self, contender: &Arc<Contender>, plan: Plan) {
         let plan = Arc::new(plan);
-        let former = std::mem::replace(&mut *lock(&self.plan), Arc::clone(&plan));
-        if !plan.extras.keeps_retries {
-            former.ending.cancel();
-        }
+        let former = {
+            let mut newest = lock(&self.plan);
+            lock(&self.context.tenure)
+                .iter()
+                .for_each(|tenure| tenure.define(plan.definition(&self.context)));
+            std::mem::replace(&mut *newest, Arc::clone(&plan))
+        };
+        former.ending.cancel();
         former.replaced.cancel();
-        self.note_edit(contender, &plan);
+        self.announce_definition();
 
         // The new definition may have fixed what failed.
         contender.command(|engine, now, id| engine.withdraw_until(id, now));
         self.start_watchers(contender, &plan);
     }
 
-    /// A run in progress keeps the former definition going, but must not prolong its expression.
-    fn note_edit(&self, contender: &Contender, plan: &Plan) {
-        let Some(token) = contender.leadership().term().map(Term::token) else { return };
-        let journal = &self.context.journal;
-        let Some(recorded) = journal.history().plan.filter(|recorded| recorded.token == token) else {
-            return;
-        };
-
-        let is_edited = recorded.pattern != plan.when.to_string();
-        if is_edited != recorded.edited.is_some() && (!is_edited || self.context.runs.is_running()) {
-            journal.change(Change::Edits(token, is_edited.then_some(plan.started_at)));
-        }
-
-        // Under the former limit, the views and the alerts would take a longer retry for a hung one.
-        let limit = plan.time_limit();
-        let is_extended = recorded.timeout.is_some_and(|former| limit.is_none_or(|limit| limit > former));
-        if is_extended && plan.extras.keeps_retries && self.context.runs.is_running() {
-            journal.change(Change::Extends(token, limit));
+    /// A run in progress keeps the runner of the former definition going, but must prolong neither its
+    /// expression nor its retries.
+    pub(super) fn announce_definition(&self) {
+        let tenure = lock(&self.context.tenure).clone();
+        if let Some(tenure) = tenure.filter(|_| self.context.runs.is_running()) {
+            tenure.announce();
         }
     }
 
     /// The leader's work.
     pub(super) async fn lead(self: Arc<Self>, term: Term) -> Flow<()> {
-        let plan = self.plan();
-        self.context.metrics.set_when(&plan.when);
+        let Context { tenure, record, runs, .. } = &*self.context;
+        let (plan, tenure) = {
+            let newest = lock(&self.plan);
+            (Arc::clone(&newest), Tenure::of(tenure, record, runs, &term, newest.definition(&self.context)))
+        };
         self.apply_progress_timeout(&term, plan.options.progress_timeout);
 
         // Boxed, or each wrapper of the work would reserve room for a copy.
-        Box::pin(runner::lead(&self.context, &plan, &term)).await
+        Box::pin(runner::lead(&self.context, &plan, &tenure, &term)).await
     }
 
     fn apply_progress_timeout(&self, term: &Term, timeout: Option<Duration>) {

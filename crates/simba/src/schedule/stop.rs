@@ -1,9 +1,9 @@
 //! How a schedule stops, steps down and hands over.
 //!
 //! A run that is interrupted may never run again, so a drain waits for it. A stop does interrupt a run, after
-//! the client's grace period, and leaves a pending retry to the next leader. But a run that is being claimed
-//! has had no chance to do anything, and its claim keeps every other node from running it. That run gets some
-//! time in a valid term, even without a grace period.
+//! the client's grace period, and leaves a pending retry to the next leader. But a run whose start is being
+//! written has had no chance to do anything, and that write can keep every other node from running it. That
+//! run gets some time in a valid term, even without a grace period.
 //!
 //! The order within these operations matters: whatever precedes a `spawn` must be done before the caller
 //! continues, because the next run could begin before the task does.
@@ -14,7 +14,10 @@ use std::{
     time::Duration,
 };
 
-use super::runs::{LeftRetry, Runs, RunsBlockedGuard, StopTime};
+use super::{
+    record::JobRecord,
+    runs::{LeftRetry, Runs, RunsBlockedGuard, StopTime},
+};
 use crate::{
     driver::{Event, Pause, Shared},
     election::{AttemptLink, Contender, Election, Finisher},
@@ -23,7 +26,7 @@ use crate::{
 
 impl Election {
     /// Makes a schedule begin no further run. Returns whether its work may be called once more, for a run
-    /// that is being claimed.
+    /// that is starting.
     #[doc(hidden)]
     #[must_use]
     pub fn stop_claiming(&self) -> bool {
@@ -64,6 +67,11 @@ impl Election {
 }
 
 impl Finisher for Runs {
+    fn trouble(&self, election: &Contender) -> Option<String> {
+        let (_, error) = JobRecord::find(&election.shared, &election.name)?.write_failure()?;
+        Some(format!("it cannot write the record of the job \"{}\": {error}", election.name))
+    }
+
     fn stop(self: Arc<Self>, election: Arc<Contender>) {
         let shared = Arc::clone(&election.shared);
 
@@ -169,7 +177,7 @@ impl Runs {
 
         let what = tokio::select! {
             biased;
-            () = self.nothing_claimed() => return,
+            () = self.nothing_to_lose() => return,
             () = election.term_ended() => return,
             retry = self.retry_is_left(shared, grace, is_starting) => match retry {
                 LeftRetry::ForNextLeader => "leaving its retry to the next leader",

@@ -1,15 +1,12 @@
-//! Limits the writes for which no run waits: the beginning of a schedule, and the plan of a new term.
+//! Limits the writes for which no run waits: the first write of a term.
 //!
 //! A node that takes over ten thousand schedules has as many such writes. If all were queued together,
-//! the claim of a run that is due would wait behind them. So only a few take their turn at a time, and a
+//! the start of a run that is due would wait behind them. So only a few take their turn at a time, and a
 //! schedule stops waiting for its turn when it has something to run.
 //!
 //! Turns are given out in groups, so that the reads and acquires of one group share their calls.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::sync::{Arc, Mutex};
 
 use tokio::sync::Semaphore;
 
@@ -42,16 +39,6 @@ pub(super) async fn turn(shared: &Shared) -> Turn {
         permit.forget();
     }
     Turn(throttle)
-}
-
-/// Like [`turn`], but gives up after `limit`.
-pub(super) async fn turn_within(shared: &Shared, limit: Duration) -> Option<Turn> {
-    tokio::select! {
-        biased;
-        turn = turn(shared) => Some(turn),
-        // In a block, so that a free turn sets no timer.
-        () = async { shared.sleep_on_clock(limit).await } => None,
-    }
 }
 
 impl Drop for Turn {

@@ -1,5 +1,5 @@
 //! A schedule's background watcher: it compares the pattern and the definition with the leader's, looks for
-//! requests, and follows the ledger on a standby.
+//! commands, and follows the record on a standby.
 //!
 //! It runs on the engine's runtime, because a schedule that blocks has none, and its thread may be busy for
 //! hours. No run depends on it.
@@ -10,8 +10,8 @@
 use std::{future::poll_fn, sync::Arc, task::Poll, time::Duration};
 
 use futures_util::{FutureExt, future::Either};
-use simba_backend::{FencingToken, Held, LeaseName, PlannedInstant, RecordKind, RecordVersion};
-use simba_core::schedule::Calendar;
+use simba_backend::{FencingToken, Held, LeaseName, PlannedInstant, RecordVersion};
+use simba_core::schedule::{Calendar, RunOutcome};
 use simba_parse::When;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -19,16 +19,11 @@ use tokio_util::sync::CancellationToken;
 use super::{
     plan::{Context, Plan},
     poller::{Changed, Poller, rounds_per_poll},
-    stored::{
-        definition,
-        history::HISTORY,
-        journal::{Change, Journal},
-        last_seen::LastSeen,
-        patterns,
-    },
+    record::{JOB, JobRecord, WAKE},
+    stored::{definition, patterns},
 };
 use crate::{
-    driver::{Event, StoredNumber},
+    driver::Event,
     election::{Contender, Leadership},
     lock::{LockError, LockTerm},
     schedule::job_status::between,
@@ -37,8 +32,8 @@ use crate::{
 /// How often this node asks for the pattern of one leader. One that may not write records has no plan.
 const MAX_COMPARISONS: u32 = 10;
 
-/// A standby reads the ledger this long after a scheduled time. By then a healthy leader has claimed it.
-const CLAIM_TIME: Duration = Duration::from_millis(500);
+/// A standby reads the record this long after a scheduled time. By then a healthy leader has started it.
+const START_TIME: Duration = Duration::from_millis(500);
 /// A standby sleeps at most this long without reading the wall clock, which may have been set. No run waits
 /// for a standby, so once a minute is enough.
 const WALL_CLOCK_CHECK: Duration = Duration::from_secs(60);
@@ -47,17 +42,18 @@ pub(super) struct Watcher {
     context: Arc<Context>,
     contender: Arc<Contender>,
     pattern: String,
-    started_at: PlannedInstant,
     /// The lease of the pattern, if the schedule's name leaves room for one.
     lease: Option<LeaseName>,
     definition_hash: Option<String>,
     /// The nodes of a set load each edit at different times, so their expressions often differ for a while.
     is_in_set: bool,
     ending: CancellationToken,
-    /// The leader's token and pattern when this standby last read the history.
+    /// The leader's token and pattern when this standby last read the record.
     last_read: Option<(FencingToken, Option<String>)>,
-    /// The version of that history, unless it has another definition.
-    agreed_history: Option<RecordVersion>,
+    /// The version of that record, unless it has another definition.
+    agreed_version: Option<RecordVersion>,
+    /// The last wake-up after which this leader has read the record.
+    woken_at: RecordVersion,
     /// The last term of this node.
     own_term: Option<FencingToken>,
     /// The leader that this node stands by for.
@@ -88,24 +84,18 @@ enum LeaderPattern {
 /// A schedule has nothing to do until one of these values changes in the store.
 #[derive(Default)]
 struct Idle {
-    register: Option<(LeaseName, Option<StoredNumber>)>,
-    pause: Option<RecordVersion>,
-    history: Option<RecordVersion>,
+    wake: Option<RecordVersion>,
+    job: Option<RecordVersion>,
 }
 
 impl Idle {
-    /// Asks the poller to watch these values.
-    fn watch(self, poller: Poller<'_>, name: &LeaseName) -> [Option<Changed>; 3] {
-        [
-            self.register
-                .map(|(lease, number)| poller.claim_changed(&lease, number.map(StoredNumber::to_claim))),
-            self.pause.map(|version| poller.record_changed(RecordKind::PAUSE, name, version)),
-            self.history.map(|version| poller.record_changed(HISTORY, name, version)),
-        ]
+    /// Asks the poller to watch these versions.
+    fn watch(self, poller: Poller<'_>, name: &LeaseName) -> [Option<Changed>; 2] {
+        [(WAKE, self.wake), (JOB, self.job)].map(|(kind, version)| Some(poller.changed(kind, name, version?)))
     }
 }
 
-fn any_changed(mut watched: [Option<Changed>; 3]) -> impl Future<Output = ()> {
+fn any_changed(mut watched: [Option<Changed>; 2]) -> impl Future<Output = ()> {
     poll_fn(move |context| {
         let has_changed = watched.iter_mut().flatten().any(|changed| changed.poll_unpin(context).is_ready());
         if has_changed { Poll::Ready(()) } else { Poll::Pending }
@@ -126,12 +116,12 @@ impl Watcher {
             contender: Arc::clone(contender),
             lease: patterns::lease(&contender.name, &pattern),
             pattern,
-            started_at: plan.started_at,
             definition_hash: plan.extras.definition_hash.clone(),
             is_in_set: plan.extras.set_stop.is_some(),
             ending: plan.ending.clone(),
             last_read: None,
-            agreed_history: None,
+            agreed_version: None,
+            woken_at: RecordVersion::NONE,
             own_term: None,
             leader: None,
             sign: None,
@@ -144,7 +134,7 @@ impl Watcher {
     /// two copies of the watcher.
     async fn run(mut self: Box<Self>, when: When, replaced: CancellationToken) {
         let contender = Arc::clone(&self.contender);
-        let journal = Arc::clone(&self.context.journal);
+        let record = self.context.record.clone();
 
         tokio::select! {
             biased;
@@ -153,7 +143,7 @@ impl Watcher {
             // The election is not over while its work blocks, and the loops would spin without timers.
             () = contender.shared.engine_gone() => {}
             () = self.watch_schedule(&contender) => {}
-            () = follow_ledger(&contender, &when, &journal) => {}
+            () = follow_record(&contender, &when, &record) => {}
         }
     }
 
@@ -202,20 +192,25 @@ impl Watcher {
     /// Returns `None` if something is left for the next round.
     async fn round_as_leader(&mut self, term: FencingToken, is_poll_due: bool) -> Option<Idle> {
         self.own_term = Some(term);
-        let has_request = self.leads().await;
-        self.context.metrics.refresh_as_leader(term, is_poll_due).await;
+        self.context.metrics.lead(term);
+        self.leads().await.ok()?;
 
-        let Context { metrics, journal, requests, .. } = &*self.context;
+        // The former leader may still record how its last run really ended.
+        let record = &self.context.record;
+        let last_outcome = || record.job()?.log.0.first().map(|entry| entry.outcome);
+        let awaits_former_leader = || last_outcome() == Some(RunOutcome::Interrupted);
 
-        if has_request != Ok(false) || !journal.is_saved_by(term) {
-            return None;
+        let wake = self.contender.shared.record(WAKE, record.name()).await.ok()?;
+        let wake = RecordVersion::of(wake.as_ref());
+        let is_recorded = record.job().is_some_and(|job| job.token == term);
+        if wake != self.woken_at || (is_poll_due && is_recorded && awaits_former_leader()) {
+            record.read().await.ok()?;
+            self.woken_at = wake;
         }
 
-        Some(Idle {
-            register: requests.idle_register().map(|(lease, number)| (lease.clone(), number)),
-            pause: Some(metrics.pause_version()?),
-            history: metrics.awaits_former_leader().then(|| journal.version()),
-        })
+        let may_change =
+            awaits_former_leader() || (!is_recorded && record.job().is_some_and(|job| job.run.is_some()));
+        Some(Idle { wake: Some(wake), job: may_change.then(|| record.found().1) })
     }
 
     /// Returns `None` if something is left for the next round.
@@ -225,7 +220,7 @@ impl Watcher {
         leadership: &Leadership,
         is_poll_due: bool,
     ) -> Option<Idle> {
-        let read = self.read_history(holder, is_poll_due).await;
+        let read = self.read_record(holder, is_poll_due).await;
         drop(self.compare_patterns(holder, leadership, read == Ok(true)).await);
         let store = self.context.client.inspect_unchecked();
         let rounds = self.rounds_per_poll();
@@ -241,13 +236,13 @@ impl Watcher {
             return None;
         }
 
-        let history = self.definition_hash.is_some().then_some(self.agreed_history?);
-        Some(Idle { history, ..Idle::default() })
+        let job = self.definition_hash.is_some().then_some(self.agreed_version?);
+        Some(Idle { wake: None, job })
     }
 
     /// Records that this standby has the job, and shows whether its definition differs from the leader's.
     /// Returns whether a read was due.
-    async fn read_history(&mut self, holder: &Held, is_poll_due: bool) -> Result<bool, LockError> {
+    async fn read_record(&mut self, holder: &Held, is_poll_due: bool) -> Result<bool, LockError> {
         let Some(leader) = holder.token else { return Ok(false) };
         if let Some((known_leader, _)) = &self.last_read {
             let may_have_changed = is_poll_due || *known_leader != leader || self.definition_sign.is_some();
@@ -256,22 +251,23 @@ impl Watcher {
             }
         }
 
-        let history = self.context.journal.reload().await?;
+        let record = &self.context.record;
+        let found = record.read().await?;
         if !self.ending.is_cancelled() {
-            self.context.journal.switch_on(self.started_at);
+            record.switch_on();
         }
 
         // A leader can replace its pattern within a term.
-        let plan = history.plan.filter(|plan| plan.token >= leader);
-        let pattern = plan.as_ref().map(|plan| plan.pattern.clone());
+        let plan = found.job().filter(|job| job.token >= leader).map(|job| &job.plan);
+        let pattern = plan.map(|plan| plan.when.to_string());
         if matches!(&self.last_read, Some((_, known @ Some(_))) if *known != pattern) {
             self.leader = None;
         }
         self.last_read = Some((leader, pattern));
 
-        let theirs = plan.and_then(|plan| plan.definition);
+        let theirs = plan.and_then(|plan| plan.options.definition.clone());
         let differs = theirs.as_ref().zip(self.definition_hash.as_ref()).is_some_and(|(a, b)| a != b);
-        self.agreed_history = (!differs).then(|| self.context.journal.version());
+        self.agreed_version = (!differs).then(|| record.found().1);
         self.definition_sign.take_if(|sign| !differs || !sign.is_valid());
         if differs && self.definition_sign.is_none() {
             self.definition_sign =
@@ -280,28 +276,26 @@ impl Watcher {
         Ok(true)
     }
 
-    /// Returns whether a manual run is requested.
-    async fn leads(&mut self) -> Result<bool, LockError> {
+    /// Takes back what this node has shown as a standby.
+    async fn leads(&mut self) -> Result<(), LockError> {
         self.leader = None;
         self.definition_sign = None;
-        // An operator may have restored the privilege to write records.
-        self.context.journal.flush();
         if let Some(sign) = self.sign.take() {
             sign.release().await?;
         }
 
-        Ok(self.context.requests.poll().await?)
+        Ok(())
     }
 
-    /// Returns the pattern in the leader's plan. `is_read` says that this round has read the history already.
+    /// Returns the pattern in the leader's plan. `is_read` says that this round has read the record already.
     async fn pattern_of(&self, leader: FencingToken, is_read: bool) -> Option<String> {
-        let journal = &self.context.journal;
-        let history = if is_read { journal.history() } else { journal.reload().await.ok()? };
-        Some(history.plan.filter(|plan| plan.token == leader)?.pattern)
+        let record = &self.context.record;
+        let found = if is_read { record.found().0 } else { record.read().await.ok()? };
+        Some(found.job().filter(|job| job.token == leader)?.plan.when.to_string())
     }
 
     fn rounds_per_poll(&self) -> usize {
-        rounds_per_poll(LastSeen::count(&self.contender.shared))
+        rounds_per_poll(JobRecord::count(&self.contender.shared))
     }
 
     async fn compare_patterns(
@@ -323,7 +317,7 @@ impl Watcher {
             Some(Leader { token: known, pattern }) if known == token => match pattern {
                 LeaderPattern::Unknown { comparisons } => comparisons,
                 LeaderPattern::Same => return Ok(()),
-                // The leader adopts this pattern in its term. With a definition, `read_history` sees that.
+                // The leader adopts this pattern in its term. With a definition, `read_record` sees that.
                 LeaderPattern::Other
                     if self.definition_hash.is_none()
                         && Box::pin(self.pattern_of(token, is_read)).await.as_ref()
@@ -361,7 +355,6 @@ impl Watcher {
             }
             Some(theirs) => {
                 self.leader = Some(Leader { token, pattern: LeaderPattern::Other });
-                self.context.journal.change(Change::StandsBy(self.pattern.clone(), self.started_at));
                 if !self.is_in_set {
                     self.context.client.shared().events.publish(Event::PatternsDiffer {
                         name: self.contender.name.clone(),
@@ -377,27 +370,26 @@ impl Watcher {
     }
 }
 
-/// Reads the claim of each scheduled time while another node leads. If the store loses it, this node may be
-/// the next leader, and must not repeat the run.
-async fn follow_ledger(contender: &Contender, when: &When, journal: &Journal) {
+/// Reads the record after each scheduled time while another node leads. If the store loses that start, this
+/// node may be the next leader, and must not repeat the run.
+async fn follow_record(contender: &Contender, when: &When, record: &JobRecord) {
     let shared = &contender.shared;
-    let last_seen = &journal.last_seen;
-    let is_behind = || when.last_until(shared.clock.wall()) > last_seen.claim().map(|claim| claim.planned);
+    let started_until = || record.job().map(|job| if job.open.is_empty() { job.cursor } else { job.floor });
+    let is_behind = || when.last_until(shared.clock.wall()) > started_until();
 
     loop {
-        shared.sleep_on_clock(CLAIM_TIME).await;
+        shared.sleep_on_clock(START_TIME).await;
         // Before the read, so that a time that passes during it is not waited for.
         let next = when.next_after(shared.clock.wall()).unwrap_or(PlannedInstant::MAX);
         if !contender.leadership().is_leader() && is_behind() {
             // A failed call is repeated. An outage is reported by the session.
-            let read = Box::pin(shared.last_claim(contender.name.clone())).await.ok();
-            last_seen.saw_claim(read.flatten());
+            let is_read = Box::pin(record.read()).await.is_ok();
 
-            // The ledger of a paused job stays behind.
-            if let Some((last, poller)) = read.zip(Poller::of(shared)).filter(|_| is_behind()) {
+            // The run may wait for its turn or its random delay.
+            if let Some(poller) = Poller::of(shared).filter(|_| is_read && is_behind()) {
                 tokio::select! {
                     biased;
-                    _ = poller.claim_changed(&contender.name, last.map(|claim| claim.planned)) => continue,
+                    _ = poller.changed(JOB, &contender.name, record.found().1) => continue,
                     () = shared.sleep_on_clock(between(shared.clock.wall(), next)) => continue,
                 }
             }

@@ -42,7 +42,8 @@ async fn a_schedule_moves_only_once_its_next_run_is_recorded() {
     lab.run("the announcement", announced).await;
 
     lab.store.set(Mode::RecordsDenied);
-    lab.run_for(secs(60)).await;
+    // The leader steps down only once its writes have failed for a lease duration.
+    lab.run_for(secs(15)).await;
     assert!(term.is_valid());
 
     lab.store.set(Mode::Pass);

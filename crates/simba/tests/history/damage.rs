@@ -1,4 +1,4 @@
-//! Nobody replaces an unreadable history in silence.
+//! Nobody replaces an unreadable record in silence.
 
 use simba::backend::RecordKind;
 
@@ -7,18 +7,18 @@ use super::{
     *,
 };
 
-const HISTORY: RecordKind = RecordKind::new("history");
+const JOB: RecordKind = RecordKind::new("job");
 
 const COPY: RecordKind = RecordKind::new("damaged");
 
 type Damage = fn(&str) -> String;
 
-/// Lets 25 runs fail, which pushes the first into the archive. Returns what the next leader reports after the
+/// Lets 25 runs fail, which pushes the first out of the log. Returns what the next leader reports after the
 /// damage. If that is anything, the store must have the damaged text, and the list must be cut.
 async fn reports_after(damage: Damage) -> Vec<String> {
     let lab = Lab::new();
     let a = lab.node("a");
-    let error = "secret\u{1b}[2J {\"scheduled_ms\":1000,\"outcome\":\"failed\"} [\"failed\",2000,null]";
+    let error = "secret\u{1b}[2J {\"scheduled\":1000,\"outcome\":\"failed\"} [2000,2000,0,[\"failed\",0]]";
     let first = job(&a, "every 100s").run_fn(move |_| async move { Err::<(), _>(error) }).unwrap();
     until(&lab, 2_550).await;
     lab.run("the stop", first.stop()).await;
@@ -26,7 +26,7 @@ async fn reports_after(damage: Damage) -> Vec<String> {
 
     let store = a.inspect();
     let job_name = name("job");
-    let edit = store.update_record(HISTORY, &job_name, None, |found| Some(damage(&found?.text)));
+    let edit = store.update_record(JOB, &job_name, None, |found| Some(damage(&found?.text)));
     let damaged = soon("the edit", edit).await.unwrap().unwrap().text;
 
     let b = lab.node("b");
@@ -65,12 +65,13 @@ async fn a_second_damage_during_a_term_keeps_the_first_copy_and_needs_another_ma
 
     for (text, second) in [("first", 150), ("second", 350)] {
         until(&lab, second).await;
-        soon("the edit", store.update_record(HISTORY, &job_name, None, |_| Some(text.into()))).await.unwrap();
+        soon("the edit", store.update_record(JOB, &job_name, None, |_| Some(text.into()))).await.unwrap();
         until(&lab, second + 190).await;
 
         let cut = async || record(&a, "job").await.owed_list(now(&lab)).cut_until;
         assert!(cut().await > Some(at(second)), "no success supersedes the damage");
-        soon("the mark", store.mark_unlisted(&job_name, now(&lab))).await.unwrap();
+        let all = simba::PlannedInstant::default()..=now(&lab);
+        soon("the mark", store.mark_range(&record(&a, "job").await, all, "paid", "ops")).await.unwrap();
         assert_eq!(cut().await, None);
     }
 
@@ -84,7 +85,7 @@ async fn a_leader_reports_once_what_it_can_still_read() {
     let damages: [Damage; 4] = [
         |text| text[..text.len() - 1].to_owned(),
         |text| text[1..].to_owned(),
-        |text| text.replace("\"manual\":false", "\"manual\":0"),
+        |text| text.replace("\"has_moved\":false", "\"has_moved\":0"),
         |text| text.replace("\":", "\" :\n ") + "}",
     ];
 
@@ -94,15 +95,15 @@ async fn a_leader_reports_once_what_it_can_still_read() {
         let (_, entries) = report.split_once("still readable: ").unwrap();
 
         let entries: Vec<_> = entries.split(", ").collect();
-        let [span, singles @ ..] = &entries[..] else { panic!("{report}") };
-        assert!(span.len() == 51 && span.contains("Z to ") && span.ends_with("Z failed"), "{report}");
-        assert_eq!(singles.len(), 20, "{report}");
+        let (spans, singles): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| entry.contains("Z to "));
+        assert_eq!(spans, ["2026-01-01T00:01:40Z to 2026-01-01T00:41:40Z failed"], "{report}");
+        assert_eq!(singles.len(), 21, "the log, and the run that has alerted: {report}");
         assert!(singles.iter().all(|entry| entry.len() == 27 && entry.ends_with("Z failed")), "{report}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_history_without_a_readable_entry_is_reported_and_a_sound_one_is_not() {
+async fn a_record_without_a_readable_entry_is_reported_and_a_sound_one_is_not() {
     let reports = reports_after(|_| "secret\u{1b}".to_owned()).await;
     std::assert_matches!(&reports[..], [report] if report.ends_with("still readable: none"), "{reports:?}");
 

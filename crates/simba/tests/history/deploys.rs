@@ -149,52 +149,43 @@ async fn a_crash_of_the_successor_keeps_a_retry_that_it_has_not_claimed() {
     assert_eq!(service.starts(), [(10, "a", 0), (110, "c", 1)]);
 }
 
-/// The history still says that the retry is pending.
 #[tokio::test(start_paused = true)]
-async fn a_retry_that_the_successor_has_claimed_never_starts_twice() {
+async fn a_crash_between_two_retries_repeats_neither() {
     let service = Service::new(RARE, 9);
     service.serve("a", 30).await;
-    let wire = service.lab.by_another_wire();
-    let b = wire.killable_node("b");
+    let b = service.lab.killable_node("b");
     service.start_on(&b.simba, "b");
-    until(&service.lab, 100).await;
-    wire.store.set(Mode::Unrecorded);
     until(&service.lab, 112).await;
     b.kill().await;
 
     service.serve("c", 500).await;
-    assert_eq!(service.starts(), [(10, "a", 0), (110, "b", 1)]);
+    assert_eq!(service.starts(), [(10, "a", 0), (110, "b", 1), (210, "c", 2)]);
     assert_eq!(service.owed().await, [10]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_operator_discards_a_retry_that_was_handed_over() {
-    for action in ["pause", "mark", "repair", "cancel"] {
+    for action in ["pause", "mark", "cancel"] {
         for has_leader in [false, true] {
             let service = Service::new(RARE, 1);
             let (lab, operator) = (&service.lab, service.lab.node("operator"));
             service.serve("a", 30).await;
 
-            let needs_leader = matches!(action, "repair" | "cancel");
+            let needs_leader = action == "cancel";
             let leader = (has_leader || needs_leader).then(|| service.start("b"));
             until(lab, 40).await;
             match action {
                 "pause" => pause(&operator, PauseOptions::default().duration(secs(200))).await,
                 "mark" => assert!(mark_done(lab, 10).await.unwrap()),
-                "cancel" => drop(
+                _ => drop(
                     lab.run(action, operator.inspect().cancel_run("job", "ops", secs(60))).await.unwrap(),
                 ),
-                _ => {
-                    let job = record(&operator, "job").await;
-                    let repair = operator.trigger("job").unwrap().repair(&job, at(10)).unwrap();
-                    lab.run(action, repair.start(secs(30))).await.unwrap();
-                }
             }
             let _leader = leader.unwrap_or_else(|| service.start("b"));
 
             until(lab, 400).await;
             let retries: Vec<_> = service.starts().into_iter().map(|(.., retry)| retry).collect();
-            assert_eq!(retries, vec![0; 1 + usize::from(action == "repair")], "{action}");
+            assert_eq!(retries, [0], "{action}");
             let is_owed = matches!(action, "pause" | "cancel");
             assert_eq!(service.owed().await.contains(&10), is_owed, "{action}");
             assert!(outcomes(&operator).await.iter().all(|(_, outcome)| *outcome != "running"), "{action}");

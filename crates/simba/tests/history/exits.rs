@@ -46,7 +46,8 @@ async fn a_close_repeats_a_write_that_has_just_failed() {
 #[tokio::test(start_paused = true)]
 async fn a_close_waits_no_longer_for_the_history_than_for_the_store() {
     // A silent store costs a renew interval for the release and one for the session, until the deadline.
-    for (mode, since, limit) in [(Mode::Unrecorded, 2, 5), (Mode::Hang, 2, 10), (Mode::Hang, 11, 3)] {
+    // While renewals succeed, the write of a success is repeated for up to a lease duration.
+    for (mode, since, limit) in [(Mode::Unrecorded, 2, 25), (Mode::Hang, 2, 10), (Mode::Hang, 11, 3)] {
         let lab = Lab::new();
         let (node, wire) = node_in_a_run(&lab, "1000s after each run").await;
         wire.set(mode);

@@ -96,7 +96,7 @@ async fn a_stop_waits_for_the_retry_of_a_manual_run_only_within_the_grace_period
         let election = failing_job(&lab, "every 3600s", |job| job.retries(1).retry_delay(secs(100)));
         lab.run_for(secs(1)).await;
         lab.run("the start", election.client().trigger("job").unwrap().start(secs(30))).await.unwrap();
-        lab.run_for(secs(seconds)).await;
+        account::until(&lab, 1 + seconds).await;
 
         assert_eq!(stop(&lab, &election).await, (waited, expected), "{seconds}");
     }

@@ -45,7 +45,7 @@ async fn no_time_runs_whose_mark_the_history_has_forgotten() {
     let unmarked = 289 * 60;
     let list = record(&b, "job").await.owed_list(now(&lab));
     assert_eq!(Vec::from_iter(list.times.iter().map(|time| second_of(time.scheduled))), [unmarked]);
-    assert_eq!(list.cut_until, Some(at(18 * 60)));
+    assert_eq!(list.cut_until, None);
     assert_eq!(planned(&lab, &b).await, [unmarked]);
 
     let log = Log::default();
@@ -53,6 +53,22 @@ async fn no_time_runs_whose_mark_the_history_has_forgotten() {
     until(&lab, unmarked + 70).await;
     assert_eq!(log.seen(), [Some(unmarked), Some(unmarked + 60)]);
     assert_eq!(record(&b, "job").await.owed(now(&lab)), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_eighth_mark_after_a_gap_needs_a_leader_unless_it_closes_the_gap() {
+    let lab = Lab::new();
+    let b = restored_at(&lab, 20).await;
+    mark(&lab, &b, (3..=15).step_by(2)).await;
+
+    let refused = soon("the mark", b.inspect().mark_done("job", at(17 * 60), "paid", "ops")).await;
+    std::assert_matches!(refused, Err(simba::schedule::MarkDoneError::Full(_)));
+    mark(&lab, &b, 16..=17).await;
+
+    let log = Log::default();
+    drop(log.start(eager(&b), Duration::ZERO));
+    lab.run_for(secs(30)).await;
+    assert_eq!(log.seen(), [1, 2, 4, 6, 8, 10, 12, 14, 18, 19, 20].map(|minute| Some(minute * 60)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -132,27 +148,21 @@ async fn a_run_in_the_history_counts_as_claimed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_entry_far_in_the_future_holds_up_no_run() {
+async fn a_copy_from_a_clock_that_was_far_ahead_is_not_restored() {
     let lab = Lab::new();
-    let a = lab.killable_node("a");
-    drop(Log::default().start(job(&a.simba, MINUTELY), Duration::ZERO));
-    until(&lab, 59).await;
-    let mut replica = lab.store.inner.with_store(|store, _| store.clone());
+    let a = lab.node("a");
+    let log = Log::default();
+    drop(log.start(job(&a, MINUTELY), Duration::ZERO));
+    until(&lab, 50).await;
+    let records = lab.store.inner.with_store(|store, _| store.records().clone());
 
     lab.clock.set_unix_millis(at(6_000).as_millis());
-    lab.run_for(secs(5)).await;
-    assert_eq!(outcomes(&a.simba).await.last(), Some(&(6_000, "succeeded")));
-    a.kill().await;
-    lab.clock.set_unix_millis(at(64).as_millis());
-    lab.store.inner.with_store(|store, _| {
-        *replica.records() = store.records().clone();
-        *store = replica;
-    });
+    lab.run_for(secs(2)).await;
+    lab.clock.set_unix_millis(at(52).as_millis());
+    lab.store.inner.with_store(|store, _| *store.records() = records);
 
-    let log = Log::default();
-    drop(log.start(job(&lab.node("b"), MINUTELY), Duration::ZERO));
     until(&lab, 125).await;
-    assert_eq!(log.seen(), [Some(60), Some(120)]);
+    assert_eq!(log.seen(), [6_000, 60, 120].map(Some));
 }
 
 #[tokio::test(start_paused = true)]

@@ -85,11 +85,12 @@ async fn a_pause_cancels_the_retries() {
 async fn one_later_leader_reports_what_did_not_finish() {
     let missed = (240, "missed", 1);
     for (when, restarts, expected) in [
-        ("every 120s", None, vec![(120, "interrupted", 2), missed]),
-        ("120s after each run", None, vec![(120, "interrupted", 2), (255, "succeeded", 1)]),
+        ("every 120s", None, vec![(120, "failed", 2), missed]),
+        // Its retries go on.
+        ("120s after each run", None, vec![]),
         ("every 120s", Some(0), vec![(120, "abandoned", 2), missed]),
-        // A retry is no restart.
-        ("every 120s", Some(1), vec![(120, "failed", 3), missed]),
+        // The restart fails too, and waits for its retry.
+        ("every 120s", Some(1), vec![missed]),
     ] {
         let lab = Lab::new();
         let first = lab.killable_node("a");
@@ -138,7 +139,7 @@ async fn a_leader_that_renews_but_cannot_claim_steps_down() {
     let term = led(&log.start(job(&a, "every 60s"), Duration::ZERO)).await;
     drop(log.start(job(&b, "every 60s"), Duration::ZERO));
 
-    lab.store.set(Mode::Unclaimed);
+    lab.store.set(Mode::Unwritten);
     lab.run_for(secs(74)).await;
     assert!(term.is_valid());
     lab.run_for(secs(6)).await;
@@ -163,7 +164,7 @@ async fn a_handover_that_overtakes_the_history_reports_no_interruption() {
         lab.run_for(secs(61)).await;
         lab.store.set(Mode::RecordedLate);
         lab.run_for(millis(1_001)).await;
-        soon("the stop", first.stop()).await;
+        lab.run("the stop", first.stop()).await;
         drop(start("b"));
         lab.run_for(secs(5)).await;
         assert_eq!(reports.seen(), [(60, "succeeded", 1)], "{when}");
@@ -192,7 +193,7 @@ async fn a_hung_run_is_reported_once_while_it_hangs() {
 
 #[tokio::test(start_paused = true)]
 async fn the_loss_of_a_hung_leader_is_followed_by_a_report_only_if_more_times_were_missed() {
-    for (without_leader, expected) in [(30, 1), (300, 2)] {
+    for (without_leader, expected) in [(30, &[200][..]), (300, &[200, 400])] {
         let lab = Lab::new();
         let wire = lab.by_another_wire();
         let reports = Reports::default();
@@ -200,11 +201,11 @@ async fn the_loss_of_a_hung_leader_is_followed_by_a_report_only_if_more_times_we
             let schedule = job(node, "every 100s").missed(Missed::Skip);
             drop(Log::default().start(reports.of(schedule), secs(1_000)));
         };
-        let missed = || reports.seen().into_iter().filter(|report| *report == (200, "missed", 1)).count();
+        let missed = || reports.seen().into_iter().filter(|report| report.1 == "missed").map(|report| report.0).collect::<Vec<_>>();
 
         let a = wire.node("a");
         start(&a);
-        lab.run_until("the report of the hang", || missed() == 1).await;
+        lab.run_until("the report of the hang", || missed() == [200]).await;
         lab.run_for(secs(2)).await;
 
         wire.store.set(Mode::Fail);
@@ -237,7 +238,7 @@ async fn times_that_are_missed_soon_after_a_long_hang_are_reported() {
     let b = lab.node("b");
     drop(start(&b));
     lab.run_for(secs(2)).await;
-    assert_eq!(reports.seen()[2..], [(200, "missed", 1)]);
+    assert_eq!(reports.seen()[2..], [(600, "missed", 1)]);
 }
 
 // Guarantee: a result that a live node knows reaches the history, whoever leads by then.
@@ -298,7 +299,7 @@ async fn the_report_of_missed_times_leaves_out_those_that_were_marked_as_done() 
 
     // These are times of the former expression.
     let edited = "every 1000s at 900s";
-    assert_eq!(reports_after_marks(&[], edited).await[0], (100, 2));
-    assert_eq!(reports_after_marks(&[100], edited).await[0], (200, 1));
+    assert_eq!(reports_after_marks(&[], edited).await[0], (100, 4));
+    assert_eq!(reports_after_marks(&[100], edited).await[0], (200, 3));
     assert_eq!(reports_after_marks(&[100, 200, 300, 400], edited).await, []);
 }

@@ -58,25 +58,24 @@ async fn a_replacement_does_not_restart_the_same_delay() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replacement_that_keeps_the_retries_leaves_them_to_a_later_one() {
+async fn a_retry_gets_the_work_of_the_newest_definition() {
     let lab = Lab::new();
     let a = lab.node("a");
     let schedule = || job(&a, "every 120s").retries(5).retry_delay(secs(10)).lock("db").unwrap();
     let log = Log::default();
     let election = log.start(schedule(), Duration::ZERO);
 
-    lab.run_for(secs(125)).await;
-    replace(schedule().keep_retries(true), &election);
-    lab.run_for(secs(20)).await;
-    replace(schedule(), &election);
+    lab.run_for(secs(135)).await;
+    let reports = replace(schedule(), &election);
     lab.run_for(secs(50)).await;
-    assert_eq!(log.seen(), [Some(120); 3]);
-    assert_eq!(outcomes(&a).await, [(120, "failed"); 3]);
+
+    assert_eq!(log.seen(), [Some(120); 2]);
+    assert_eq!(outcomes(&a).await, [(120, "failed"), (120, "failed"), (120, "succeeded")]);
+    assert_eq!(reports.seen(), [(120, "succeeded", 3)]);
 }
 
-/// The CLI's retries run under the time limit of the newest definition.
 #[tokio::test(start_paused = true)]
-async fn a_kept_retry_does_not_hang_within_a_longer_time_limit() {
+async fn a_retry_does_not_hang_within_a_longer_time_limit() {
     let lab = Lab::new();
     let a = lab.node("a");
     let schedule = |limit| job(&a, "every 600s at 10s").retries(1).record_timeout(secs(limit));
@@ -88,7 +87,7 @@ async fn a_kept_retry_does_not_hang_within_a_longer_time_limit() {
     let election = schedule(2).run_fn(work).unwrap();
 
     lab.run_for(secs(15)).await;
-    replace(schedule(400).keep_retries(true), &election);
+    schedule(400).replace(&election, (), move |tick, ()| work(tick)).unwrap();
     lab.run_for(secs(200)).await;
     assert_eq!(record(&a, "job").await.status(at(215)).state, simba::schedule::State::Running);
 }
@@ -108,7 +107,7 @@ async fn a_replacement_takes_over_the_run_that_waits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_that_is_replaced_or_switched_off_is_not_retried() {
+async fn a_job_that_loses_its_retries_or_is_switched_off_is_not_retried() {
     for is_replaced in [true, false] {
         let lab = Lab::new();
         let a = lab.node("a");
@@ -117,7 +116,7 @@ async fn a_job_that_is_replaced_or_switched_off_is_not_retried() {
         lab.run_for(secs(125)).await;
 
         if is_replaced {
-            replace(job(&a, "every 120s"), &election);
+            reports.of(job(&a, "every 120s")).replace(&election, (), async |_, ()| ()).unwrap();
         } else {
             a.local_schedule(election.name()).switch_off();
         }

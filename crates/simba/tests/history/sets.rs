@@ -159,8 +159,9 @@ async fn an_edit_that_a_standby_loads_first_is_no_warning() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_edit_that_cancels_a_retry_alerts() {
-    for rows in [&[("broken", "every 400s"), ("acme", "every 1000s")][..], &[("acme", "every 1000s")]] {
+async fn a_removal_cancels_a_retry_and_alerts_but_an_edit_keeps_it() {
+    let edited = [("broken", "every 400s"), ("acme", "every 1000s")];
+    for (rows, alerts) in [(&edited[..], &[][..]), (&edited[1..], &["bills.broken failed on a"])] {
         let lab = Lab::new();
         let pager = Pager::default();
         let a = pager.of(lab.node("a"));
@@ -172,7 +173,7 @@ async fn an_edit_that_cancels_a_retry_alerts() {
 
         table.set(rows);
         lab.run_for(secs(10)).await;
-        assert_eq!(pager.subjects(), ["bills.broken failed on a"]);
+        assert_eq!(pager.subjects(), alerts);
     }
 }
 

@@ -94,7 +94,7 @@ async fn a_wait_is_shown_and_the_times_that_it_displaces_are_owed() {
         lab.run_for(secs(270)).await;
         drop(held);
         lab.run_for(secs(15)).await;
-        assert_eq!(reports.seen(), [(100, "missed", 1), (300, "succeeded", 1)], "{missed:?}");
+        assert_eq!(reports.seen(), [(100, "missed", 1), (200, "missed", 1), (300, "succeeded", 1)], "{missed:?}");
         let found = history(&a).await;
         assert_eq!(found.waiting(), None);
         assert!(found.runs[0].note.as_ref().unwrap().contains("for its turn"));

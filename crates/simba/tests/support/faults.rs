@@ -35,10 +35,10 @@ pub(crate) enum Mode {
     RecordedLate,
     /// A write of a record is denied; all else is done.
     RecordsDenied,
-    /// The claim of a scheduled run fails; all else is done.
-    Unclaimed,
-    /// A read of the ledger fails; all else is done.
-    LedgerUnread,
+    /// A write of a record fails without an effect; all else is done.
+    Unwritten,
+    /// A read of a record fails; all else is done.
+    Unread,
     /// A read of several names fails, as if one value were unreadable; all else is done.
     Unbatched,
     /// It is done, with a timer of the runtime's, as the driver of a server does it.
@@ -47,7 +47,7 @@ pub(crate) enum Mode {
     Distant,
 }
 
-/// Done once, after a claim and before its answer.
+/// Done once, after the start of a run is written, and before its answer.
 #[derive(Clone, Default)]
 pub(crate) struct Hook(Arc<Mutex<Option<Act>>>);
 
@@ -81,7 +81,7 @@ pub(crate) struct FaultStore {
     /// How many records of leases were asked for and told.
     pub(crate) listed: Arc<AtomicU64>,
     pub(crate) denied_writes: Arc<AtomicU64>,
-    pub(crate) after_claim: Hook,
+    pub(crate) after_start: Hook,
     pub(crate) watches: Arc<AtomicU64>,
     pub(crate) watching: Arc<AtomicU64>,
     cut: watch::Sender<bool>,
@@ -90,8 +90,6 @@ pub(crate) struct FaultStore {
     pub(crate) has_stalled: Arc<AtomicBool>,
     /// A new watch fails while this is set, as for a user without the right to listen.
     pub(crate) denies_watches: Arc<AtomicBool>,
-    /// Whether claims are answered as if the lease were another's, of which nothing else tells.
-    pub(crate) disowns: Arc<AtomicBool>,
     /// Whether it is a custom store that cannot raise tokens. Set it before a node starts.
     pub(crate) cannot_raise: Arc<AtomicBool>,
     /// The longest lease that is granted, in milliseconds.
@@ -100,7 +98,7 @@ pub(crate) struct FaultStore {
 
 impl FaultStore {
     pub(crate) fn new(inner: MemoryBackend) -> Self {
-        let (mode, cut, disowns) = Default::default();
+        let (mode, cut) = Default::default();
         let (calls, listed, watches, watching) = Default::default();
         let longest = Arc::new(AtomicU64::new(u64::MAX));
         Self {
@@ -109,14 +107,13 @@ impl FaultStore {
             calls,
             listed,
             denied_writes: Arc::default(),
-            after_claim: Hook::default(),
+            after_start: Hook::default(),
             watches,
             watching,
             cut,
             stalls_watches: watch::Sender::default(),
             has_stalled: Arc::default(),
             denies_watches: Arc::default(),
-            disowns,
             cannot_raise: Arc::default(),
             longest,
         }
@@ -142,8 +139,8 @@ impl FaultStore {
         Ok(())
     }
 
-    fn check_ledger(&self) -> Result<(), Failure> {
-        if self.mode() == Mode::LedgerUnread {
+    fn check_read(&self) -> Result<(), Failure> {
+        if self.mode() == Mode::Unread {
             return Err(Failure::new(FailureKind::Busy, Effect::None, "the table is locked"));
         }
         Ok(())
@@ -160,8 +157,8 @@ impl FaultStore {
             | Mode::RecordedLate
             | Mode::RecordsDenied
             | Mode::Unbatched
-            | Mode::LedgerUnread
-            | Mode::Unclaimed => call.await,
+            | Mode::Unread
+            | Mode::Unwritten => call.await,
             Mode::Timed => {
                 tokio::time::sleep(millis(1)).await;
                 call.await
@@ -261,26 +258,18 @@ impl Backend for FaultStore {
         claim: &ClaimRequest,
         limit: Duration,
     ) -> Result<Option<Claimed>, Failure> {
-        if self.disowns.load(Ordering::SeqCst) {
-            return Ok(Some(Claimed::NotOwner));
-        }
-        if self.mode() == Mode::Unclaimed && claim.pause.is_some() {
-            return Err(Failure::new(FailureKind::Busy, Effect::None, "too many connections"));
-        }
-        let claimed = self.through(self.inner.claim(session, claim, limit)).await;
-        self.after_claim.run();
-        claimed
+        self.through(self.inner.claim(session, claim, limit)).await
     }
     async fn finish(&self, grant: &Grant, planned: PlannedInstant, limit: Duration) -> Result<bool, Failure> {
         self.through(self.inner.finish(grant, planned, limit)).await
     }
     async fn read_records(&self, query: &RecordQuery, limit: Duration) -> Result<RecordPage, Failure> {
+        self.check_read()?;
         self.through(self.inner.read_records(query, limit)).await
     }
 
     async fn claims_of(&self, names: &[LeaseName], limit: Duration) -> Result<Claims, Failure> {
         self.check_batch(names)?;
-        self.check_ledger()?;
         self.through(self.inner.claims_of(names, limit)).await
     }
 
@@ -291,6 +280,7 @@ impl Backend for FaultStore {
         limit: Duration,
     ) -> Result<RecordPage, Failure> {
         self.check_batch(names)?;
+        self.check_read()?;
         self.through(self.inner.records_of(kind, names, limit)).await
     }
 
@@ -309,7 +299,15 @@ impl Backend for FaultStore {
         if self.mode() == Mode::Unrecorded {
             std::future::pending::<()>().await;
         }
-        self.through(self.inner.write_record(write, limit)).await
+        if self.mode() == Mode::Unwritten {
+            return Err(Failure::new(FailureKind::Busy, Effect::None, "too many connections"));
+        }
+
+        let written = self.through(self.inner.write_record(write, limit)).await;
+        if write.text.contains("\"run\":{") {
+            self.after_start.run();
+        }
+        written
     }
 
     async fn examine(&self, limit: Duration) -> simba_backend::Examination {

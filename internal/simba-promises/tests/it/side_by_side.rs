@@ -1,8 +1,8 @@
 //! While hosts are upgraded one after the other, processes of the last release and of today share a store.
-//! They contend for a lock, a keyed lock and a semaphore, pause each other's schedule, and hand over a lease,
-//! a schedule and a partition group.
+//! They contend for a lock, a keyed lock and a semaphore, and hand over a lease and a partition group. Jobs
+//! stay with one version, as [`rolling_upgrade`](crate::rolling_upgrade) shows.
 
-use std::{collections::BTreeSet, fs, thread, time::Duration};
+use std::{fs, thread, time::Duration};
 
 use serde_json::Value;
 
@@ -32,7 +32,6 @@ fn share(url: &str) {
     }
     contend_for_a_slot(&hosts, [run; 2]);
 
-    steer(&hosts);
     hand_over(&hosts);
 }
 
@@ -78,48 +77,6 @@ pub(crate) fn contend(hosts: &Hosts, programs: [&str; 2], flags: &str) {
     assert!(tokens.is_sorted_by(|one, next| one < next), "{tokens:?}");
 }
 
-/// Each version obeys the other's pause, and continues the other's run history.
-fn steer([(_, old), (_, new)]: &Hosts) {
-    let lead = |host: &Shell, node: &str| {
-        let every = format!("simba every steered --every 1s --node {node} --lease 6s -- true");
-        host.spawn(&format!("{every} & await rm stop; kill $!; wait"))
-    };
-    let await_run = |host: &Shell, node: &str, manual: bool| {
-        let run = format!(r#"grep '"node":"{node}"' | grep '"manual":{manual}' | grep -q succeeded"#);
-        host.succeed(&format!(
-            "until simba history steered --json | tr '}}' '\\n' | {run}; do sleep 0.2; done"
-        ));
-    };
-    let stop_after_a_run = |host: &Shell, node: &str, leading: Background| {
-        await_run(host, node, false);
-        host.succeed("touch stop");
-        assert_eq!(leading.wait(), Some(0));
-    };
-    let history = |host: &Shell| -> Vec<Value> {
-        let history: Value =
-            serde_json::from_str(&host.succeed("simba history steered --json")).expect("JSON");
-
-        let is_skipped = |entry: &Value| entry["missed"] != 0 && entry["started"].is_null();
-        let entries = history["runs"].as_array().expect("runs");
-        entries.iter().filter(|entry| !is_skipped(entry)).cloned().collect()
-    };
-
-    stop_after_a_run(new, "first", lead(new, "first"));
-    for (node, leader, operator) in [("old", old, new), ("new", new, old)] {
-        operator.succeed("simba pause steered");
-        let before = history(operator);
-        let leading = lead(leader, node);
-        // Scheduled times pass while it leads. Only the triggered run may happen.
-        operator
-            .succeed("simba wait steered --held && sleep 2 && simba trigger steered --wait --timeout 50s");
-        await_run(operator, node, true);
-        let after = history(operator);
-        assert_eq!(after[1], before[0], "{node} has ignored the pause, or lost the history: {after:?}");
-        operator.succeed("simba resume steered");
-        stop_after_a_run(leader, node, leading);
-    }
-}
-
 fn hand_over(hosts: &Hosts) {
     let log = hosts[0].1.path("log");
     let to = log.display();
@@ -127,7 +84,6 @@ fn hand_over(hosts: &Hosts) {
         let common = format!("-q --node {name} --lease 6s");
         [
             format!("simba lead job {common} -c 'echo job {name} $SIMBA_TOKEN >> {to}; sleep 600'"),
-            format!("simba every tick {common} --every 500ms -c 'echo tick {name} $SIMBA_RUN_ID >> {to}'"),
             format!("simba join billing {common} --partitions 4 -- sleep 600"),
         ]
     };
@@ -137,13 +93,13 @@ fn hand_over(hosts: &Hosts) {
     let have_shared = || {
         let text = fs::read_to_string(&log).unwrap_or_default();
         let led = |what: &str| text.lines().filter(|line| line.starts_with(what)).count() >= 2;
-        ["job old", "job new", "tick old", "tick new"].into_iter().all(led)
+        ["job old", "job new"].into_iter().all(led)
             && hosts.iter().all(|(_, host)| is_even(&host.run("simba groups billing --json").out))
     };
     // In turn: whoever has stepped down may lead again before the other one is asked.
     let done = (0..ROUNDS).any(|round| {
         let (_, host) = &hosts[round % 2];
-        host.run("simba step-down job --cooldown 4s; simba step-down tick --cooldown 4s");
+        host.run("simba step-down job --cooldown 4s");
         thread::sleep(Duration::from_secs(5));
         have_shared()
     });
@@ -157,8 +113,6 @@ fn hand_over(hosts: &Hosts) {
     };
     let tokens: Vec<u64> = last_words("job").iter().map(|token| token.parse().expect("a token")).collect();
     assert!(tokens.is_sorted_by(|one, next| one < next), "{tokens:?}");
-    let runs = last_words("tick");
-    assert_eq!(runs.iter().collect::<BTreeSet<_>>().len(), runs.len(), "an instant ran twice: {runs:?}");
 }
 
 /// Whether both have two of the four partitions.

@@ -1,4 +1,4 @@
-//! A schedule under the first name: the real [`Agenda`], claims on the store through the faulty network, and
+//! A schedule under the first name: an [`Agenda`], claims on the store through the faulty network, and
 //! runs that are interrupted like other work.
 //!
 //! In the client, the driver does this for a term; here events do. It asks for the last claim, and then
@@ -6,18 +6,14 @@
 //! and replies to earlier ones are dropped. If a reply does not arrive, or is a failure, it repeats the call
 //! while the term lasts.
 
-use std::num::NonZeroU32;
-
 use simba_backend::{
     Claim, ClaimRequest, Claimed, Failure, Grant, PlannedInstant, RecordVersion, Repeat, SessionId,
 };
-use simba_core::{
-    Term, TermId,
-    schedule::{Agenda, Calendar, Missed, Pause, Policy, Step, Verdict},
-};
+use simba_core::{Term, TermId, schedule::Pause};
 
 use super::{
     Event, World,
+    agenda::{Agenda, Step, Verdict},
     net::{Meets, failure},
     operator::Operator,
 };
@@ -31,20 +27,6 @@ use crate::{
 /// The name under which the schedule runs.
 const SCHEDULED: usize = 0;
 
-/// Every so many milliseconds.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Grid(u64);
-
-impl Calendar for Grid {
-    fn next_after(&self, at: PlannedInstant) -> Option<PlannedInstant> {
-        PlannedInstant::from_millis((at.as_millis() / self.0 + 1) * self.0)
-    }
-
-    fn last_until(&self, at: PlannedInstant) -> Option<PlannedInstant> {
-        PlannedInstant::from_millis(at.as_millis() / self.0 * self.0)
-    }
-}
-
 /// The work of one term.
 #[derive(Debug)]
 pub(crate) struct Runner {
@@ -52,7 +34,7 @@ pub(crate) struct Runner {
     session: SessionId,
     grant: Grant,
     /// There from the answer to the first question on.
-    agenda: Option<Agenda<Grid>>,
+    agenda: Option<Agenda>,
     /// Of what is waited for.
     number: u64,
     running: Option<PlannedInstant>,
@@ -124,10 +106,8 @@ impl World {
         self.options.schedule_ms > 0 && name == SCHEDULED
     }
 
-    fn policy(&self) -> Policy {
-        let repeat = if self.options.at_least_once == 1 { Repeat::Unfinished } else { Repeat::Never };
-        let max = NonZeroU32::new(u32::try_from(self.options.seed % 3).unwrap_or(0));
-        Policy { missed: max.map_or(Missed::Once, Missed::UpTo), repeat }
+    const fn repeat(&self) -> Repeat {
+        if self.options.at_least_once == 1 { Repeat::Unfinished } else { Repeat::Never }
     }
 
     /// Whether the term's work is in a run, or is no schedule.
@@ -221,7 +201,7 @@ impl World {
                 }
             }
             ScheduleEvent::Due { number } if number == waits_for => {
-                if runner.agenda.as_ref().is_some_and(Agenda::is_paused) {
+                if runner.agenda.as_ref().is_some_and(|agenda| agenda.is_paused) {
                     self.read_pause(node)
                 } else {
                     self.step(node)
@@ -271,7 +251,7 @@ impl World {
     }
 
     fn record(&mut self, entry: LedgerCall, session: SessionId, grant: &Grant) -> LedgerReply {
-        let repeat = self.policy().repeat;
+        let repeat = self.repeat();
         let (_, now) = self.store.now(self.at);
         let store = &mut self.store.store;
         let model = &mut self.store.model;
@@ -315,7 +295,7 @@ impl World {
     }
 
     fn told(&mut self, node: usize, entry: LedgerCall, told: LedgerReply) {
-        let policy = self.policy();
+        let (catches_up, repeat) = ((self.options.seed % 3).max(1), self.repeat());
         let period = self.options.schedule_ms;
         let Some(term) = self.nodes[node].runner.as_ref().map(|runner| runner.term.clone()) else { return };
         let valid = self.read(node, &term);
@@ -324,7 +304,7 @@ impl World {
 
         match (entry, told, &mut runner.agenda) {
             (LedgerCall::Last, LedgerReply::Last(last), place @ None) => {
-                *place = Some(Agenda::new(Grid(period), policy, term.token(), last));
+                *place = Some(Agenda::new(period, catches_up, repeat, term.token(), last));
                 self.read_pause(node);
             }
             (LedgerCall::Pause(asked_at), LedgerReply::Pause(version, pause), Some(agenda)) => {
@@ -337,7 +317,7 @@ impl World {
             }
             (LedgerCall::Refused(planned), LedgerReply::Last(last), Some(agenda)) => {
                 if agenda.was_granted(planned, last) {
-                    let claim = LedgerCall::Claim { planned, pause: Some(agenda.pause_version()) };
+                    let claim = LedgerCall::Claim { planned, pause: Some(agenda.pause_version) };
                     self.told(node, claim, LedgerReply::Claimed(Claimed::Granted));
                 } else {
                     self.read_pause(node);
@@ -358,10 +338,7 @@ impl World {
                     Verdict::Over => {}
                 }
             }
-            (LedgerCall::Finish(planned), LedgerReply::Finished, Some(agenda)) => {
-                agenda.finished(planned);
-                self.step(node);
-            }
+            (LedgerCall::Finish(_), LedgerReply::Finished, Some(_)) => self.step(node),
             (
                 LedgerCall::Last
                 | LedgerCall::Refused(_)
@@ -375,7 +352,7 @@ impl World {
     }
 
     fn run(&mut self, node: usize, term: &Term, planned: PlannedInstant) {
-        if Grid(self.options.schedule_ms).last_until(planned) != Some(planned) {
+        if !planned.as_millis().is_multiple_of(self.options.schedule_ms) {
             self.fail("I53", format!("node {node} runs {planned:?}, which was never planned"));
         }
 
@@ -419,12 +396,11 @@ impl World {
         }
         let Some(agenda) = &mut runner.agenda else { return };
 
-        let step = agenda.step(now);
-        let pause = Some(agenda.pause_version());
-        match step {
+        let pause = Some(agenda.pause_version);
+        match agenda.step(now) {
             Step::Begin(planned) => self.ask(node, LedgerCall::Claim { planned, pause: None }),
-            Step::Claim { planned, .. } => self.ask(node, LedgerCall::Claim { planned, pause }),
-            Step::Wait(until) | Step::Ahead { next: Some(until), .. } => {
+            Step::Claim(planned) => self.ask(node, LedgerCall::Claim { planned, pause }),
+            Step::Wait(until) => {
                 let number = self.number(node);
                 let boot = self.nodes[node].boot;
                 let at = (until.as_millis() * 1_000_000).saturating_sub(skew).max(self.at + 1);
@@ -434,9 +410,6 @@ impl World {
                 self.plan(0, Event::Raise { name: SCHEDULED, above: claim.token });
                 let cooldown = std::time::Duration::from_nanos(self.options.renew());
                 self.turn(node, Input::Commands(vec![Command::StepDown { name: SCHEDULED, cooldown }]));
-            }
-            Step::Ahead { next: None, .. } | Step::Never => {
-                self.fail("I53", format!("a grid has no end, and the agenda of node {node} says {step:?}"));
             }
         }
     }

@@ -15,7 +15,8 @@ use tokio::{
 };
 
 use crate::site::{
-    LEASE, Node, Notification, RENEW, Setup, SimulatedSite, State, Strike, Subscription, Wakes, ms,
+    JobWrite, LEASE, Node, Notification, RENEW, Setup, SimulatedSite, State, Strike, Subscription, Wakes,
+    decode_job, ms,
 };
 
 /// How long a failed call may have consequences: a session that its node has given up expires, and its
@@ -153,9 +154,12 @@ impl Link {
         StruckCall { link: self, index: calls.len() - 1 }
     }
 
-    fn begin_claim(&self, grant: &Grant, planned: PlannedInstant) {
+    fn note_start(&self, write: &RecordWrite) {
         let now = self.site.time.elapsed();
-        self.site.state().nodes[self.node].claims_begun.entry((grant.clone(), planned)).or_insert(now);
+        if let Some(run) = decode_job(&write.text).run {
+            let starts = &mut self.site.state().nodes[self.node].starts_sent;
+            starts.entry((write.name.clone(), run.scheduled)).or_insert(now);
+        }
     }
 
     /// A slow read returns what the store had when it began.
@@ -444,8 +448,6 @@ impl Backend for Link {
     }
 
     async fn claim(&self, session: SessionId, claim: &ClaimRequest, _: Duration) -> Reply<Option<Claimed>> {
-        self.begin_claim(&claim.grant, claim.planned);
-
         let claim = claim.clone();
         self.plain("claim", move |store, now| store.claim_unless_paused(now, session, &claim)).await
     }
@@ -478,7 +480,24 @@ impl Backend for Link {
 
     async fn write_record(&self, write: &RecordWrite, _: Duration) -> Reply<Option<RecordVersion>> {
         let write = write.clone();
-        self.plain("write", move |store, _| store.records().write(&write)).await
+        if write.kind.as_str() != "job" {
+            return self.plain("write", move |store, _| store.records().write(&write)).await;
+        }
+
+        self.note_start(&write);
+        let node = self.node;
+        let sent_at = self.site.time.elapsed();
+        let execute = move |state: &mut State| {
+            let replaced =
+                state.store.records().get(write.kind, &write.name).map(|record| record.text.clone());
+            let version = state.store.records().write(&write)?;
+            state.log(format_args!("n{node} writes {} {}", write.name, write.text));
+
+            let RecordWrite { name, text, .. } = write;
+            state.job_writes.push(JobWrite { name, node, sent_at, at: state.now, replaced, text });
+            Some(version)
+        };
+        self.call("write", 0, execute).await
     }
 
     async fn examine(&self, _: Duration) -> Examination {

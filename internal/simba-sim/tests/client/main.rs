@@ -112,15 +112,6 @@ struct Sweep {
 impl Sweep {
     /// Prints each violation, and the trace of a single seed.
     fn run(seeds: Range<u64>, simulate: fn(u64, bool) -> site::Report) -> Self {
-        Self::run_with(seeds, simulate, |_, _| {})
-    }
-
-    /// Also passes each world with a violation to `on_red`.
-    fn run_with(
-        seeds: Range<u64>,
-        simulate: fn(u64, bool) -> site::Report,
-        mut on_red: impl FnMut(u64, &site::Report),
-    ) -> Self {
         let mut sweep = Self { counts: BTreeMap::new(), failed: 0, worlds: seeds.end - seeds.start };
 
         for seed in seeds.clone() {
@@ -134,7 +125,6 @@ impl Sweep {
             if let Some(violation) = &report.violation {
                 eprintln!("seed {seed} {violation}");
                 sweep.failed += 1;
-                on_red(seed, &report);
 
                 // One violation catches a mutant.
                 if std::env::var_os("MUTANT").is_some() {

@@ -1,8 +1,7 @@
-//! The recent runs of a schedule, and the limit on restarts that follows from them.
+//! The recent runs of a schedule.
 //!
-//! Leaders write the history in the background, so a write may be late, lost or repeated. Each change can
-//! therefore be applied twice, and [`History::settle`] completes the history from the lease and the last
-//! claim.
+//! Releases up to 0.2.0 stored this type. They wrote it in the background, so a write may be late or lost,
+//! and [`History::settle`] completes it from the lease and the last claim.
 
 mod handover;
 mod log;
@@ -99,7 +98,8 @@ pub struct History {
     pub replaced: Option<PlannedInstant>,
     /// An operator has marked all times up to this one as done, also those that the list has lacked.
     #[cfg_attr(feature = "serde", serde(rename = "marked_ms", skip_serializing_if = "Option::is_none"))]
-    pub(super) marked_until: Option<PlannedInstant>,
+    #[doc(hidden)]
+    pub marked_until: Option<PlannedInstant>,
     /// `None` if it is empty.
     #[cfg_attr(feature = "serde", serde(skip_serializing_if = "Option::is_none"))]
     archive: Option<Archive>,

@@ -3,7 +3,7 @@
 use simba_backend::PlannedInstant;
 
 use super::{History, Restart};
-use crate::schedule::run::{IncidentStart, Run, RunOutcome};
+use crate::schedule::run::{Run, RunOutcome};
 
 impl History {
     /// The time up to which successful runs have served the schedule: the end of the last one, or the
@@ -11,28 +11,6 @@ impl History {
     #[must_use]
     pub fn served_until(&self) -> Option<PlannedInstant> {
         self.served.or(self.last_success)
-    }
-
-    /// Records that the report of a hung run stands for the times between these two.
-    #[doc(hidden)]
-    pub const fn block(&mut self, first: PlannedInstant, until: PlannedInstant) {
-        self.blocked = Some(first);
-        self.blocked_until = Some(until);
-    }
-
-    /// Whether that report stands for these missed times.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn was_blocked(&self, missed: &Run) -> bool {
-        let Some((first, until)) = self.blocked.zip(self.blocked_until) else { return false };
-        missed.covers(first) && missed.last_time() <= until
-    }
-
-    /// The first scheduled time of the incident in which this run has failed, if that was recorded.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn spell_of(&self, run: &Run) -> Option<PlannedInstant> {
-        self.runs.iter().find(|known| known.is(run))?.spell.0
     }
 
     /// The last manual run that has succeeded for the present, and so for all past times.
@@ -81,8 +59,8 @@ impl History {
         }
     }
 
-    /// Counts the outcome of the entry at this index, and gives a failure its incident.
-    pub(super) fn summarize(&mut self, run: &mut Run, at: usize) {
+    /// Counts the outcome of the entry at this index.
+    pub(super) fn summarize(&mut self, run: &Run, at: usize) {
         if run.is_repair() {
             return self.summarize_backfill(run);
         }
@@ -113,9 +91,6 @@ impl History {
             };
             let owed = (!run.manual).then_some(run.scheduled);
             self.failing_since = self.failing_since.into_iter().chain(owed).min();
-            if run.has_failed() {
-                run.spell = IncidentStart(self.failing_since.or(Some(run.scheduled)));
-            }
         }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::Deserialize;
-use simba_backend::PlannedInstant;
+use simba_backend::{FencingToken, PlannedInstant};
 use simba_core::{
     job::{AlertKind, Entry, Job, Route},
     schedule::Run,
@@ -153,11 +153,17 @@ impl Old<'_> {
 
         // Without this, the next check would report the same lateness again.
         if matches!(record.condition, Condition::Overdue | Condition::Hung) && job.health.failed.is_none() {
-            let ended = job.ended(super::leader(self.record));
+            let ended = job.ended(self.leader);
             let late = job.lateness(self.now, ended).filter(|late| late.scheduled <= record.since_ms);
             job.health.late = late.map(|late| late.scheduled);
         }
     }
+}
+
+/// The alert record of a job that was retired after this term. No earlier run is news to an old node.
+pub(super) fn retired_after(token: FencingToken) -> String {
+    let position = serde_json::json!({ "token": token.get() + 1, "started_ms": 0, "stage": 0 });
+    serde_json::json!({ "position": position, "routes": {} }).to_string()
 }
 
 fn failed_attempt(run: &Run) -> Option<Entry> {

@@ -13,16 +13,14 @@ use crate::{clock::millis, schedule::job_status::end};
 impl Old<'_> {
     /// Call this after `fill_times`.
     pub(super) fn fill_health(&self, job: &mut Job<When>) {
-        let history = self.history;
-        let facts = self.record.facts();
-        let status = facts.status(self.now);
+        let history = &self.history;
         let health = &mut job.health;
         health.last_success = history.last_success;
-        health.last_failure = status.last_failure;
+        health.last_failure = history.runs.iter().find(|run| run.has_failed()).map(end);
         health.failing_since = history.failing_since;
         health.failures = history.failures;
         health.held_since = history.held_up_since();
-        health.overruns = facts.overruns().try_into().unwrap_or(u8::MAX);
+        health.overruns = self.overruns().try_into().unwrap_or(u8::MAX);
 
         let successes = history.runs.iter().rev().filter(|run| run.outcome == RunOutcome::Succeeded);
         health.durations = successes.filter_map(|run| run.duration).map(millis).collect();
@@ -32,15 +30,15 @@ impl Old<'_> {
             run.outcome == RunOutcome::Ended || (run.outcome == RunOutcome::Cancelled && !run.manual)
         };
         let excused = history.runs.iter().find(is_excuse).map(end);
-        let served = facts.served_until(self.account.calendar(), &self.account).max(excused);
+        let served = self.served_until().max(excused);
         health.served = served.unwrap_or_default().min(job.cursor);
 
         let last_end =
             history.runs.iter().filter(|run| run.duration.is_some() && !run.is_mark()).map(end).max();
-        let resumed = self.record.pause.as_ref().and_then(Pause::end);
+        let resumed = self.pause.and_then(Pause::end);
         health.idle_since = last_end.max(resumed).unwrap_or_default().min(self.now);
 
-        if status.failures > 0 {
+        if history.open_failures() > 0 {
             job.health.failed = self.failed_time(job);
             // A mark or a wrong clock can put the end of a manual failure before the last success.
             job.health.has_failed_manually =

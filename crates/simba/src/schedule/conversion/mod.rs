@@ -1,152 +1,181 @@
 //! Turns what releases up to 0.2.0 have stored about a job into its [record](simba_core::job).
 //!
 //! Those releases keep evidence: a claim, a history, a pause, a cancellation and an alert record. This module
-//! reads it with their own code, as their views do, and writes down the result. It does no I/O.
+//! reads it with their own code, as their views do, and writes down the result. Views do that in memory, and
+//! the [upgrade](super::upgrade) stores it.
 //!
 //! Where the evidence is not conclusive, a time becomes owed. It is then listed, and does not run twice.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `records.rs` | the old records, and the calls that read them |
+//! | `evidence.rs` | what 0.2.0 makes of them |
+//! | `plan.rs`, `runs.rs`, `times.rs`, `health.rs`, `alerts.rs` | the parts of the new record |
+//! | `seals.rs` | what replaces the old records afterwards |
+//! | `repeat.rs` | what changes if the job has a record already |
 
 mod alerts;
+mod evidence;
 mod health;
+mod plan;
+mod records;
+mod repeat;
 mod runs;
+pub(super) mod seals;
 mod times;
 
-use simba_backend::{Exactly, FencingToken, NodeLabel, PlannedInstant};
+use std::collections::{BTreeMap, BTreeSet};
+
+use simba_backend::{FencingToken, LeaseName, LeaseRecord, PlannedInstant};
 use simba_core::{
-    job::{Event, Job, Options, Plan, Term, step},
-    schedule::{Account, History, Missed, RecordedPlan},
+    job::{Event, step},
+    schedule::History,
 };
 use simba_parse::When;
 
-use super::{ScheduleRecord, job_status::earlier};
+use self::evidence::Old;
+pub(super) use self::records::{ALERT, HISTORY, OldRecords};
+use super::{
+    is_note,
+    record::{self, Found, JOB, Job},
+    stored::patterns,
+};
+use crate::{client::Inspector, error::Error};
 
-/// The texts of the records that a [`ScheduleRecord`] lacks.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct SideRecords<'a> {
-    /// The record of the kind `alert`.
-    pub alert: Option<&'a str>,
-    /// The record of the kind `cancel`.
-    pub cancel: Option<&'a str>,
-}
+/// The job that makes `simba jobs --check` of 0.2.0 fail once another job is converted. Views hide it.
+pub(crate) const MARKER: &str = "upgrade-simba";
 
-/// What the old code makes of the evidence.
-struct Old<'a> {
-    record: &'a ScheduleRecord,
-    history: &'a History,
-    account: Account<When>,
-    /// The current expression, and then the earlier ones.
-    expressions: Vec<When>,
-    now: PlannedInstant,
-}
-
-/// Returns the record of a job, or `None` if its expression is unknown. `routes` are the names of the routes
-/// on which the converting node delivers alerts.
-#[must_use]
-pub fn convert(
-    record: &ScheduleRecord,
-    side: SideRecords<'_>,
-    routes: &[String],
-    now: PlannedInstant,
-) -> Option<Job<When>> {
-    let history = &record.history;
-    let former = history.former_patterns().filter_map(|text| text.parse().ok());
-    let expressions = std::iter::once(record.when.clone()?).chain(former).collect();
-    let old = Old { record, history, account: record.account(now)?, expressions, now };
-
-    let mut job = old.empty_job();
-    old.fill_runs(&mut job);
-    old.fill_times(&mut job);
-    old.fill_health(&mut job);
-    old.fill_alerts(&mut job, side.alert, routes);
-
-    // The last acts of the old nodes that the new record knows as events.
-    for (at, event) in
-        old.handover(&job).into_iter().chain(runs::cancellation(&job, side.cancel).map(|event| (now, event)))
-    {
-        job = step(Some(&job), at, &event).0?;
-    }
-
-    // After the handover, whose leader still had the job.
-    old.fill_switches(&mut job);
-    Some(job)
-}
-
-/// The token of the term that leads the job. One may have begun after the lease was read.
-#[must_use]
-pub fn leader(record: &ScheduleRecord) -> Option<FencingToken> {
-    record.token.or(record.history.runs.iter().find(|run| run.is_in_progress()).map(|run| run.token))
+/// What a conversion needs besides the records.
+#[derive(Clone, Copy)]
+pub(super) struct Circumstances<'a> {
+    /// The job's lease. Without it, all terms of the old records are over.
+    pub(super) lease: Option<&'a LeaseRecord>,
+    /// The expression of a job whose records have none that this program can parse.
+    pub(super) fallback: Option<&'a When>,
+    /// The names of the routes on which the converting node delivers alerts.
+    pub(super) routes: &'a [String],
+    pub(super) now: PlannedInstant,
 }
 
 impl Old<'_> {
-    fn empty_job(&self) -> Job<When> {
-        let plan = self.history.plan.as_ref();
-        let when = self.account.calendar().clone();
-        let options = plan.map(options).unwrap_or_default();
+    fn convert(&self, records: &OldRecords, routes: &[String]) -> Option<Job> {
+        let mut job = self.empty_job();
+        self.fill_runs(&mut job);
+        self.fill_times(&mut job);
+        self.fill_health(&mut job);
+        self.fill_alerts(&mut job, records.alert_text(), routes);
 
-        // A leader may have claimed a run, or won the lease, without recording its plan.
-        let tokens = self.history.runs.iter().map(|run| run.token).chain(plan.map(|plan| plan.token));
-        let token = tokens.chain(self.record.last_claim().map(|claim| claim.token)).max();
-        let leader =
-            plan.and_then(|plan| plan.node.clone()).unwrap_or_else(|| NodeLabel::sanitized("unknown"));
-        let since = plan.map_or(PlannedInstant::default(), |plan| plan.since);
-
-        let mut job = Job::new(Plan { when, options }, token.unwrap_or(FencingToken::FIRST), leader, since);
-        job.pause.clone_from(&self.record.pause);
-        job.skip_until = job.pause.as_ref().and_then(|pause| pause.resumed).unwrap_or_default();
-        job.waiting = self.history.waiting().cloned();
-        job
-    }
-
-    fn fill_switches(&self, job: &mut Job<When>) {
-        let plan = self.history.plan.as_ref();
-
-        // Only the last leader has recorded when it disabled the job, and only that is compared.
-        for (node, until) in self.history.switches().rev() {
-            let since = plan.filter(|_| *node == job.leader).and_then(|plan| plan.switched_off);
-            job.switches.switch(since.unwrap_or_default(), node, false);
-            until.inspect(|until| job.switches.switch(*until, node, true));
+        // The last acts of the old nodes that the new record knows as events.
+        let cancellation = runs::cancellation(&job, records.cancel_text()).map(|event| (self.now, event));
+        for (at, event) in self.handover(&job).into_iter().chain(cancellation) {
+            job = step(Some(&job), at, &event).0?;
         }
-    }
 
-    /// The graceful stop of the last leader. The runs that were waiting then start whatever the policy.
-    fn handover(&self, job: &Job<When>) -> Option<(PlannedInstant, Event<When>)> {
-        let handover = self.history.handover().filter(|_| leader(self.record).is_none())?;
-        let term = Term {
-            token: job.token,
-            node: job.leader.clone(),
-            plan: job.plan.clone(),
-            routes: Vec::new(),
-            enabled_since: handover.at,
-            awake_since: earlier(handover.next_run, std::time::Duration::from_millis(1)),
-            writes_lost_until: None,
-        };
-
-        // A later leader has continued from there, even if it could not record its plan.
-        let is_current = self.history.plan.as_ref().is_some_and(|plan| plan.token == job.token);
-        is_current.then(|| (handover.at.max(job.cursor).min(self.now), Event::HandOver(term)))
+        // After the handover, whose leader still had the job.
+        self.fill_switches(&mut job);
+        self.fill_stop(&mut job);
+        Some(job)
     }
 }
 
-/// No release has recorded the options of retries. The first leader brings them.
-fn options(plan: &RecordedPlan) -> Options {
-    let missed = match plan.missed.as_deref().map(|text| text.split_once('=').unwrap_or((text, ""))) {
-        Some(("skip", _)) => Some(Missed::Skip),
-        Some(("last", count)) => count.parse().ok().map(Missed::UpTo),
-        Some(("younger", age)) => age.parse().ok().map(|Exactly(age)| Missed::YoungerThan(age)),
-        _ => None,
-    };
+/// Converts, in memory, those of `names` that are old jobs and not retired. `leases` has their leases and
+/// those of their patterns. A job whose expression is unknown has an error in place of its record.
+pub(crate) async fn read(
+    store: &Inspector,
+    names: &[LeaseName],
+    leases: &[LeaseRecord],
+) -> Result<BTreeMap<LeaseName, Result<Job, Error>>, Error> {
+    let mut all = OldRecords::read_many(store, names, leases).await?;
+    let by_name = BTreeMap::from_iter(leases.iter().map(|lease| (&lease.name, lease)));
 
-    Options {
-        missed: missed.unwrap_or_default(),
-        retry_delay: std::time::Duration::MAX,
-        // Before version 0.1.5, only the open claim says that a run may restart.
-        max_restarts: plan.restarts.unwrap_or(true).then(|| plan.max_restarts.unwrap_or(u32::MAX)),
-        latest_only: plan.latest_only,
-        spread: plan.spread.unwrap_or_default(),
-        initial_delay: plan.initial_delay,
-        timeout: plan.timeout,
-        overdue_after: plan.overdue_after,
-        lock: plan.lock.clone(),
-        definition: plan.definition.clone(),
-        ..Options::default()
+    // What a seal has replaced is in the record of the conversion that has begun.
+    let begun = all.iter().filter(|(_, old)| old.has_any_seal()).map(|(name, _)| name.clone());
+    let begun = store.records_of(JOB, &Vec::from_iter(begun)).await?;
+
+    let mut jobs = BTreeMap::new();
+    while let Some((name, old)) = all.pop_first() {
+        let lease = by_name.get(&name).copied();
+        let circumstances = Circumstances { lease, fallback: None, routes: &[], now: store.wall_clock() };
+        let stored = Found::of(begun.get(&name));
+
+        match old.applied_to(stored.job().map(AsRef::as_ref), circumstances) {
+            Some(job) if job.is_retired() => {}
+            Some(job) => drop(jobs.insert(name, Ok(job))),
+            None if old.last_leader().is_some() => {
+                let error = record::unusable(&name, &why_unknown(&old.history));
+                jobs.insert(name, Err(error));
+            }
+            None => {}
+        }
     }
+    Ok(jobs)
+}
+
+fn why_unknown(history: &History) -> String {
+    match &history.plan {
+        Some(plan) => format!(
+            "this program cannot parse its schedule {:?}; enable the feature `cron`, or update the time zones",
+            plan.pattern
+        ),
+        None => {
+            "the history that an earlier release has written is unreadable; start a node with this job".into()
+        }
+    }
+}
+
+/// The names under `prefix` that may be old jobs. `converted` are those that have a record.
+pub(crate) async fn old_names(
+    store: &Inspector,
+    prefix: &str,
+    leases: &[LeaseRecord],
+    converted: &BTreeSet<LeaseName>,
+) -> Result<Vec<LeaseName>, Error> {
+    let may_be_job = |name: &&LeaseName| {
+        LeaseName::new(name.as_str()).is_ok() && !is_note(name) && !converted.contains(*name)
+    };
+    let mut names = BTreeSet::from_iter(leases.iter().map(|lease| &lease.name).filter(may_be_job).cloned());
+
+    // Listing the histories reads every seal, and asking for each lease takes long if most are locks.
+    if names.len() >= converted.len() {
+        names = store.records(HISTORY, prefix).await?.into_iter().map(|record| record.name).collect();
+    }
+
+    // A job of version 0.1.0 has no history.
+    let announced = leases.iter().filter_map(|lease| LeaseName::new(patterns::read(&lease.name)?.0).ok());
+    names.extend(announced);
+    names.retain(|name| name.as_str().starts_with(prefix) && !converted.contains(name));
+    Ok(Vec::from_iter(names))
+}
+
+/// Retires an unconverted job that nobody leads. `ended` is the last token of its lease.
+pub(crate) async fn retire(store: &Inspector, name: &LeaseName, ended: FencingToken) -> Result<(), Error> {
+    let before = store.record(HISTORY, name).await?;
+    let mut has_returned = false;
+    let update = store.update_record(HISTORY, name, None, |found| {
+        let history = records::parse_history(found);
+        has_returned =
+            history.plan.as_ref().is_some_and(|plan| plan.token > ended) && found != before.as_ref();
+
+        let stays = has_returned || seals::is_history_sealed(&history);
+        serde_json::to_string(&History::retired_after(ended)).ok().filter(|_| !stays)
+    });
+    let history = update.await?;
+    if has_returned {
+        return Ok(());
+    }
+
+    // A conversion may have begun. Its record then has the pause, and perhaps everything else.
+    let is_sealed = seals::is_history_sealed(&records::parse_history(history.as_ref()));
+    let update = store.update_record(JOB, name, None, |found| {
+        let begun = Found::of(found).job().filter(|job| job.is_converting).map(|job| Job::clone(job))?;
+        let ready = Job { is_converting: false, ..begun };
+        let mut retired = step(Some(&ready), store.wall_clock(), &Event::Retire { ended }).0?;
+        retired.is_retired().then(|| record::encode(&mut retired))
+    });
+    update.await?;
+
+    if !is_sealed {
+        store.update_record(ALERT, name, None, |_| Some(alerts::retired_after(ended))).await?;
+    }
+    Ok(())
 }

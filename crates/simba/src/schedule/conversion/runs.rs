@@ -9,7 +9,6 @@ use simba_core::{
 use simba_parse::When;
 
 use super::Old;
-use crate::schedule::job_status::{earlier, end};
 
 impl Old<'_> {
     pub(super) fn fill_runs(&self, job: &mut Job<When>) {
@@ -21,7 +20,7 @@ impl Old<'_> {
         job.restart = self.restart().map(|run| self.run(job, run, None));
         job.log.0 = (0..runs.len())
             .filter(|at| Some(*at) != running && !is_needless(&runs[*at]))
-            .map(|at| entry(&runs[at]))
+            .map(|at| Entry { is_news: self.is_unreported(&runs[at]), ..entry(&runs[at]) })
             .collect();
     }
 
@@ -38,8 +37,8 @@ impl Old<'_> {
     /// The retry that follows this attempt. One that a later term has claimed may have started, so its run
     /// is treated as in progress, and the next leader interrupts it.
     fn retry(&self, run: &Run) -> Option<Retry> {
-        let is_unclaimed = self.account.calendar().delay().is_some()
-            || self.history.unclaimed_retry(self.record.last_claim()).is_some();
+        let is_unclaimed =
+            self.account.calendar().delay().is_some() || self.history.unclaimed_retry(self.claim).is_some();
         let (due, after) = match run.pending_retry {
             Some(retry) if is_unclaimed => (retry.due, retry.after),
             // Only its leader knows the end of this delay.
@@ -61,7 +60,7 @@ impl Old<'_> {
     }
 
     fn late_deadline(&self, run: &Run) -> Option<PlannedInstant> {
-        let missed = super::options(self.history.plan.as_ref()?).missed;
+        let missed = super::plan::options(self.history.plan.as_ref()?).missed;
         missed.retry_deadline(
             self.account.calendar(),
             run.scheduled,
@@ -70,16 +69,16 @@ impl Old<'_> {
         )
     }
 
-    /// The ledger has no start, and the run may have waited for long. So it hangs only once its earliest
-    /// possible start is too long ago for any run.
-    fn assumed_start(&self, run: &Run) -> PlannedInstant {
-        let facts = self.record.facts();
-        if self.now < facts.hangs_at(run, self.now) {
-            return self.now;
-        }
+    /// Each old term reports the interruptions before it, and then records its plan. It reports no run that
+    /// restarts, and no attempt whose end is only missing because a retry has followed.
+    fn is_unreported(&self, run: &Run) -> bool {
+        let identity = |run: &Run| (run.token, run.scheduled, run.manual, run.backfill);
+        let is_retry = |next: &Run| identity(next) == identity(run) && next.attempt > run.attempt;
 
-        let elected = earlier(self.now, facts.led_for.unwrap_or_default());
-        self.history.runs.iter().map(end).fold(elected, Ord::max)
+        run.outcome == RunOutcome::Interrupted
+            && self.history.plan.as_ref().is_none_or(|plan| run.token >= plan.token)
+            && self.restart() != Some(run)
+            && (run.backfill || !self.history.runs.iter().any(is_retry))
     }
 
     fn run(&self, job: &Job<When>, run: &Run, retry: Option<Retry>) -> job::Run<When> {
@@ -87,7 +86,7 @@ impl Old<'_> {
         let retries = run.pending_retry.map_or(run.retries(), |retry| retry.done);
         let is_settled = !run.manual && self.account.has_succeeded(run.scheduled);
 
-        let started = run.started.unwrap_or_else(|| self.assumed_start(run));
+        let started = run.started.unwrap_or_else(|| self.assumed_start());
 
         job::Run {
             scheduled: run.scheduled,

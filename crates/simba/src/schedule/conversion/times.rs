@@ -25,6 +25,7 @@ impl Old<'_> {
         let hiding = with_latest_only(true);
         let manual = hiding.superseded_by_manual_run(self.now);
         job.cut = list.cut_until;
+        job.replaced = self.history.replaced;
         job.superseded =
             hiding.superseded_before().max(job.cut.filter(|cut| Some(*cut) <= manual)).unwrap_or_default();
 
@@ -78,7 +79,7 @@ impl Old<'_> {
 
         // No release has taken a claim back.
         let attempts = entries().filter(|run| !run.outcome.is_skipped()).map(|run| run.scheduled);
-        let claimed = self.record.last_claim().map(|claim| claim.planned);
+        let claimed = self.claim.map(|claim| claim.planned);
         let settled = attempts.chain(claimed).chain(self.account.successes()).chain(self.account.forgotten());
         job.floor = settled.filter(|time| *time <= job.cursor).max().unwrap_or_default();
     }

@@ -1,7 +1,7 @@
 //! The queue's indexes must give the answers of a plain search of all schedules.
 
-use simba_backend::{Claim, FencingToken};
-use simba_core::group::partition_of;
+use simba_backend::{FencingToken, NodeLabel};
+use simba_core::{group::partition_of, job};
 
 use super::{QueueStage::*, *};
 
@@ -12,11 +12,27 @@ fn hour(hour: u32) -> PlannedInstant {
 fn hourly_job(queue: &Arc<Queue>, number: u32, options: &ScheduleOptions) -> Member {
     let name = LeaseName::new(&format!("job-{number}")).unwrap();
     let when = When::every(Duration::from_secs(3_600)).unwrap();
-    Member::join(Arc::clone(queue), name, &when, options, Arc::default(), CancellationToken::new()).unwrap()
+    let copy = Arc::new(LocalCopy::new(&name));
+    Member::join(Arc::clone(queue), name, &when, options, copy, CancellationToken::new()).unwrap()
 }
 
-fn see_claim(member: &Member, planned: PlannedInstant, finished: bool) {
-    member.job.last_seen.saw_claim(Some(Claim { planned, token: FencingToken::FIRST, finished }));
+fn see_start(member: &Member, planned: PlannedInstant, finished: bool) {
+    let when = &member.job.when;
+    let term = job::Term {
+        token: FencingToken::FIRST,
+        node: NodeLabel::sanitized("a"),
+        plan: job::Plan { when: when.clone(), options: job::Options::default() },
+        routes: Vec::new(),
+        enabled_since: planned,
+        defined_since: planned,
+        awake_since: planned,
+        is_delayed: false,
+        writes_lost_until: None,
+    };
+    let mut record = job::Job::new(term.plan.clone(), term.token, term.node.clone(), planned);
+    let run = job::Run::new(job::Span::single(planned, when), job::AttemptId(1), &term, planned);
+    record.run = (!finished).then_some(run);
+    member.job.copy.set(record);
 }
 
 /// The rule, as one pass over all entries in their order.
@@ -87,7 +103,7 @@ fn any_steps_have_the_result_of_a_pass_over_all_schedules() {
             options.at_least_once = true;
 
             let member = hourly_job(&queue, number, &options);
-            see_claim(&member, hour(below(4)), below(2) == 0);
+            see_start(&member, hour(below(4)), below(2) == 0);
             model.push(Entry { job: Arc::clone(&member.job), stage: Standby, time: hour(0) });
             members.push(member);
         }
@@ -137,9 +153,9 @@ fn a_standby_that_was_clear_is_asked_again() {
     let upload = hourly_job(&queue, 0, &options);
     upload.set(Idle, hour(3));
     let dump = hourly_job(&queue, 1, &options);
-    see_claim(&dump, hour(1), true);
+    see_start(&dump, hour(1), true);
     assert!(!upload.may_overtake_standby(hour(3), hour(3)));
 
-    see_claim(&dump, hour(2), false);
+    see_start(&dump, hour(2), false);
     assert!(upload.may_overtake_standby(hour(3), hour(4)));
 }

@@ -1,15 +1,18 @@
 //! The wait of a run for its turn: in the [queue](crate::schedule::queue) of its client, then for its lock.
 //!
-//! Nothing is claimed during the wait, so a crash or a handover leaves the time to the next leader. The wait
-//! ends with an [`Admission`], without which no run starts.
+//! Nothing has started during the wait, so a crash or a handover leaves the time to the next leader.
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use simba_backend::{LeaseName, PlannedInstant, Roughly};
-use simba_core::{FailureStreak, schedule::Waiting};
+use simba_core::{
+    FailureStreak,
+    schedule::{RunOutcome, Waiting},
+};
 use simba_parse::ScheduleError;
 
 use super::{
+    next::{Next, Ready},
     queue_progress::{LOOK_INTERVAL, QueueProgress},
     term_runner::{RunnerExit, TermRunner},
 };
@@ -18,16 +21,11 @@ use crate::{
     election::Flow,
     lock::{LockError, LockTerm},
     runtime::wait::lock,
-    schedule::{
-        job_status::{between, usual_duration},
-        queue::QueueStage,
-        runs::RunGuard,
-        stored::journal::Change,
-    },
+    schedule::{job_status::between, queue::QueueStage, record::JobEvent, runs::RunGuard},
 };
 
-/// A shorter wait is not recorded. A free lock takes less, so it costs no write to the history.
-pub(super) const NOTICEABLE_WAIT: Duration = Duration::from_secs(1);
+/// A shorter wait is not recorded. A free lock takes less, so it costs no write.
+const NOTICEABLE_WAIT: Duration = Duration::from_secs(1);
 /// How long a run keeps its place while it asks for its lock. Even a distant store grants a free lock sooner.
 const PLACE_KEPT: Duration = Duration::from_secs(2);
 /// How long after its schedule's start a late run waits for the program to start its other schedules, which
@@ -37,28 +35,16 @@ const STARTUP: Duration = Duration::from_millis(500);
 const LOGGED_WAITS: usize = 20;
 const FURTHER_WAITS: &str = "further runs that wait now are not logged, but `simba jobs` shows them";
 
-/// What waits, which decides what cancels the wait.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
-    Scheduled,
-    Manual,
-    Retry { is_manual: bool },
-}
-
 /// A run's position in the queue, and at last its place and its lock. Dropping it gives them up.
 pub(super) struct Turn<'a> {
     lead: &'a TermRunner<'a>,
-    time: PlannedInstant,
+    ready: Ready,
     lock: Option<Arc<LockTerm>>,
     /// `None` if nothing restricts the schedule.
     waited: Option<Duration>,
 }
 
 impl Turn<'_> {
-    pub(super) const fn was_queued(&self) -> bool {
-        self.waited.is_some()
-    }
-
     pub(super) const fn lock(&self) -> Option<&Arc<LockTerm>> {
         self.lock.as_ref()
     }
@@ -75,65 +61,40 @@ impl Drop for Turn<'_> {
         self.lock = None;
         self.lead.plan.member.end_turn();
         // Its next missed time may still come before the runs that wait.
-        self.lead.plan.member.set(QueueStage::Idle, self.time);
-    }
-}
-
-/// The proof that a run may be claimed and started: it has its turn, no handover is about to end the term,
-/// and this node can do the work. Only [`TermRunner::admit`] creates one.
-pub(super) struct Admission<'a> {
-    turn: Turn<'a>,
-    guard: RunGuard<'a>,
-    /// How many scheduled times before it do not run.
-    pub(super) missed: u32,
-    pub(super) is_restart: bool,
-    /// The number of its first attempt's retry, which is zero unless an earlier term has handed that over.
-    pub(super) retry: u32,
-}
-
-impl<'a> Admission<'a> {
-    pub(super) fn into_parts(self) -> (Turn<'a>, RunGuard<'a>) {
-        (self.turn, self.guard)
-    }
-}
-
-/// The wait as the views show it. Dropping it removes it from them.
-struct PublishedWait<'a> {
-    lead: &'a TermRunner<'a>,
-    waiting: Option<Waiting>,
-}
-
-impl PublishedWait<'_> {
-    fn set(&mut self, waiting: Option<Waiting>) {
-        if waiting != self.waiting {
-            self.lead.journal.change(Change::Waits(self.lead.term.token(), waiting.clone()));
-            self.waiting = waiting;
-        }
-    }
-}
-
-impl Drop for PublishedWait<'_> {
-    fn drop(&mut self) {
-        self.set(None);
+        self.lead.plan.member.set(QueueStage::Idle, self.ready.time);
     }
 }
 
 impl TermRunner<'_> {
-    /// Admits a run that has its turn. Steps down if the user's check fails, and reports that for `planned`.
-    pub(super) async fn admit<'a>(
-        &'a self,
-        turn: Turn<'a>,
-        planned: Option<PlannedInstant>,
-    ) -> Result<Admission<'a>, RunnerExit> {
+    /// Admits a run that has its turn, unless a handover is about to end the term. Steps down if the user's
+    /// check fails.
+    pub(super) async fn admit(&self, turn: &Turn<'_>) -> Result<RunGuard<'_>, RunnerExit> {
+        if turn.ready.is_restart {
+            self.wait_for_fresh_term(turn.ready.time).await?;
+        }
         self.wait_for_overdue_renewal().await?;
-        let guard = self.run_guard().await?;
 
+        let guard = self.run_guard().await?;
         if let Some(why) = self.plan.extras.check.failure() {
-            return Err(self.cannot_run(planned, &why));
+            return Err(self.cannot_run(turn.ready.scheduled(), &why));
         }
         lock(&self.context.failure_streak).fit();
+        Ok(guard)
+    }
 
-        Ok(Admission { turn, guard, missed: 0, is_restart: false, retry: 0 })
+    /// Steps down because this node cannot do the work. Nothing has started, so the next leader can run it.
+    fn cannot_run(&self, planned: Option<PlannedInstant>, why: &str) -> RunnerExit {
+        // Otherwise nobody would report a job that no node can start.
+        if let Some(planned) = planned
+            && lock(&self.context.failed_check_for).replace(planned) != Some(planned)
+        {
+            self.report(&self.unrecorded(planned, RunOutcome::Failed, format!("cannot run: {why}")).into());
+        }
+
+        self.held_up(format!(
+            "cannot run: {why}; stepping down so that another node can run it, then retrying"
+        ));
+        self.give_up(lock(&self.context.failure_streak).unfit(self.shared.timing.renew()))
     }
 
     /// Waits while a handover is about to end the term, so that it interrupts no run.
@@ -147,13 +108,10 @@ impl TermRunner<'_> {
         Err(RunnerExit(Flow::Again))
     }
 
-    /// Waits until the run for `time` may start. Returns `None` if it is not wanted any more.
-    pub(super) async fn wait_for_turn(
-        &self,
-        time: PlannedInstant,
-        purpose: Purpose,
-    ) -> Result<Option<Turn<'_>>, RunnerExit> {
-        let mut turn = Turn { lead: self, time, lock: None, waited: None };
+    /// Waits until this attempt may start. Returns `None` if it is not wanted any more.
+    pub(super) async fn wait_for_turn(&self, ready: Ready) -> Result<Option<Turn<'_>>, RunnerExit> {
+        let time = ready.time;
+        let mut turn = Turn { lead: self, ready, lock: None, waited: None };
         if !self.plan.member.is_restricted() {
             // A limit may come during the run, and then its end moves the queue.
             self.plan.member.set(QueueStage::Running, time);
@@ -162,22 +120,22 @@ impl TermRunner<'_> {
         }
 
         // A drain waits for the retries of a run, so it must let them take their lock.
-        let is_retry = matches!(purpose, Purpose::Retry { .. });
-        let needs_lock = is_retry && self.options.lock.is_some();
+        let needs_lock = ready.is_retry && self.options.lock.is_some();
         let _exemption = needs_lock.then(|| Arc::clone(&self.shared.drain_exemptions));
 
         let begun = self.shared.clock.now();
-        let reported_time = (purpose == Purpose::Scheduled).then_some(time);
+        let reported_time = ready.scheduled().filter(|_| !ready.is_retry);
         // Boxed, so that a schedule without a lock takes little memory.
         turn.lock = tokio::select! {
             biased;
-            () = self.plan.replaced.cancelled(), if !is_retry => return Err(RunnerExit(Flow::Again)),
+            () = self.plan.replaced.cancelled() => return Err(RunnerExit(Flow::Again)),
             lock = Box::pin(self.take_place_and_lock(time, reported_time)) => lock?.map(Arc::new),
-            unwanted = Box::pin(self.show_wait(time, purpose, reported_time)) => return unwanted.map(|()| None),
+            unwanted = Box::pin(self.show_wait(ready)) => return unwanted.map(|()| None),
         };
 
         let now = self.shared.clock.now();
-        self.plan.member.begin_turn(now.saturating_add(usual_duration(&self.journal.history())));
+        let usual = self.record.job().map_or_default(|job| job.health.usual_duration());
+        self.plan.member.begin_turn(now.saturating_add(usual));
         turn.waited = Some(now.saturating_since(begun));
         Ok(Some(turn))
     }
@@ -248,19 +206,16 @@ impl TermRunner<'_> {
         Ok(())
     }
 
-    /// Shows operators what the run waits for, until it is not wanted any more.
-    async fn show_wait(
-        &self,
-        time: PlannedInstant,
-        purpose: Purpose,
-        reported_time: Option<PlannedInstant>,
-    ) -> Result<(), RunnerExit> {
+    /// Records what the run waits for, and the times that arrive meanwhile, until it is not wanted any more.
+    async fn show_wait(&self, first: Ready) -> Result<(), RunnerExit> {
         let since = self.now();
-        let mut published = PublishedWait { lead: self, waiting: None };
-        let mut pace = QueueProgress::new(self, time < self.began_at);
-        self.sleep(NOTICEABLE_WAIT).await?;
+        let mut is_logged = false;
+        let mut pace = QueueProgress::new(self, first.time < self.began_at);
 
-        while self.is_wanted(purpose, reported_time).await? {
+        self.sleep(NOTICEABLE_WAIT).await?;
+        // A later time that displaces the first one keeps its position.
+        while let Next::Run(ready) = self.look(first.is_retry)? {
+            let reported_time = ready.scheduled().filter(|_| !ready.is_retry);
             let stage = self.plan.member.stage();
             if matches!(stage, QueueStage::Locking { .. }) {
                 self.refuse_lock_of_a_job(reported_time).await?;
@@ -271,33 +226,30 @@ impl TermRunner<'_> {
             waiting.scheduled = reported_time;
             waiting.behind = self.plan.member.retry_ahead();
             waiting.is_moving = pace.is_moving(waiting.lock.as_ref()).await;
-            if published.waiting.is_none() {
+            if !std::mem::replace(&mut is_logged, true) {
                 match self.plan.member.count_wait() {
                     ..LOGGED_WAITS => self.report_wait(reported_time, &waiting.to_string()),
                     LOGGED_WAITS => self.report_wait(reported_time, &format!("{waiting}; {FURTHER_WAITS}")),
                     _ => {}
                 }
             }
-            published.set(Some(waiting));
 
-            self.sleep(self.shared.timing.renew().min(LOOK_INTERVAL)).await?;
+            let wait = JobEvent::Wait { term: self.tenure.describe(), waiting: Some(waiting.clone()) };
+            if self.record.draft(&wait).job.as_ref() != self.record.job().as_deref() {
+                self.send_wait(Some(waiting)).await?;
+            }
+
+            tokio::select! {
+                biased;
+                () = self.record.changed() => {}
+                slept = self.sleep(self.shared.timing.renew().min(LOOK_INTERVAL)) => slept?,
+            }
         }
         Ok(())
     }
 
     fn report_wait(&self, planned: Option<PlannedInstant>, what: &str) {
         self.publish(Event::RunWaits { name: self.term.name().clone(), planned, what: what.into() });
-    }
-
-    async fn is_wanted(&self, purpose: Purpose, time: Option<PlannedInstant>) -> Result<bool, RunnerExit> {
-        Ok(match purpose {
-            // An operator has marked it as done.
-            Purpose::Scheduled if self.journal.history().repairs().any(|done| Some(done) == time) => false,
-            // After a failed read the wait continues.
-            Purpose::Manual => self.context.requests.is_any_open().await.unwrap_or(true),
-            Purpose::Retry { is_manual: true } => true,
-            Purpose::Scheduled | Purpose::Retry { .. } => self.active_pause().await?.is_none(),
-        })
     }
 
     /// The leader of another program's job would never release the lock.

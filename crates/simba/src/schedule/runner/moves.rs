@@ -1,24 +1,21 @@
 //! A schedule moves to a better node between two runs.
 //!
-//! The leader first records when the next run is due, and its successor continues from there. So a move
-//! restarts no delay, and a time that passes during it is not missed.
+//! The leader first records the move, and its successor continues from there. So a move restarts no delay,
+//! and a time that passes during it is not missed.
 
-use std::{future::pending, iter::successors, time::Duration};
+use std::{future::pending, iter::successors};
 
 use simba_backend::PlannedInstant;
-use simba_core::schedule::{Calendar, Moved, RunEnd};
+use simba_core::schedule::Calendar;
 
-use super::{
-    attempts::EndedRun,
-    term_runner::{RunnerExit, TermRunner},
-};
+use super::term_runner::{RunnerExit, TermRunner};
 use crate::{
     election::Flow,
     placement::begin_move,
     runtime::wait::lock,
     schedule::{
         job_status::{between, later},
-        stored::journal::Change,
+        record::{JobEvent, Reply},
     },
 };
 
@@ -28,59 +25,37 @@ const WITHDRAWN_FOR_RUNS: usize = 30;
 
 impl TermRunner<'_> {
     /// Resolves when a move is due, unless the next run is about to start. The move then follows that run.
-    pub(super) async fn move_wanted(&self, next_run: Option<PlannedInstant>) {
-        let Some(next_run) = next_run else { return pending().await };
+    pub(super) async fn move_wanted(&self) {
         self.context.runs.move_due.notified().await;
+        let next_run = self.record.job().and_then(|job| {
+            let next = job.open.first().or(job.next_at).or(job.plan.when.next_after(job.cursor));
+            next.filter(|_| job.run.is_none())
+        });
 
         let needed = lock(&self.shared.engine).move_duration();
-        if between(self.now(), next_run) < needed {
+        if next_run.is_none_or(|next| between(self.now(), next) < needed) {
             pending::<()>().await;
         }
     }
 
     /// Ends the term if a move is due.
-    pub(super) async fn move_if_due(&self, next_run: Option<PlannedInstant>) -> Result<(), RunnerExit> {
-        let Some(next_run) = next_run.filter(|_| self.plan.preference().is_some()) else { return Ok(()) };
-        let Some(contender) = self.context.contender.get() else { return Ok(()) };
+    pub(super) async fn move_if_due(&self) -> Result<(), RunnerExit> {
+        let Some(contender) = self.context.contender.get().filter(|_| self.plan.preference().is_some())
+        else {
+            return Ok(());
+        };
         if contender.command(|engine, now, id| engine.is_move_due(now, id)) != Some(true) {
             return Ok(());
         }
 
-        let token = self.term.token();
-        let moved = Moved::new(self.now(), next_run);
-        self.journal.change(Change::Moves(token, Some(moved)));
-
-        // The journal reports a failure.
-        drop(self.journal.saved().await);
-        let has_moved = self.journal.stored_history().moved() == Some(moved) && begin_move(contender);
-        if has_moved {
-            return Err(RunnerExit(Flow::Again));
-        }
-
-        // This term continues in the place of its successor.
-        self.journal.change(Change::Moves(token, None));
-        Ok(())
-    }
-
-    /// Like [`sleep_and_serve`](Self::sleep_and_serve), between two runs with a fixed delay.
-    pub(super) async fn idle_for(&self, time: Duration) -> Result<(), RunnerExit> {
-        let until = self.shared.clock.now().saturating_add(time);
-        self.next_run.set(later(self.now(), time));
-        self.move_if_due(self.next_run.get()).await?;
-
-        loop {
-            self.plan.member.step_aside();
-            let left = until.saturating_since(self.shared.clock.now());
-            self.wait_or_serve(None, left, later(self.now(), left)).await?;
-
-            if self.shared.clock.now() >= until {
-                return Ok(());
-            }
-        }
+        // The record reports a failure. If this term continues, its next event takes the move back.
+        let sent = self.record.send(JobEvent::Move(self.tenure.describe())).await;
+        let has_moved = sent.is_ok_and(|sent| sent.reply == Reply::Done) && begin_move(contender);
+        if has_moved { Err(RunnerExit(Flow::Again)) } else { Ok(()) }
     }
 
     /// Keeps a job from returning at once to a node on which it fails.
-    pub(super) fn withdraw_after(&self, run: &EndedRun<'_>) {
+    pub(super) fn withdraw_after(&self, has_succeeded: bool, failures: Option<u32>) {
         let Some(contender) = self.context.contender.get().filter(|_| self.plan.preference().is_some())
         else {
             return;
@@ -88,9 +63,9 @@ impl TermRunner<'_> {
 
         let when = &self.plan.when;
         let next = |time: &PlannedInstant| when.next_after(*time).or_else(|| later(*time, when.delay()?));
-        let runs = match run.failures {
+        let runs = match failures {
             Some(_) => WITHDRAWN_FOR_RUNS,
-            None if run.end == RunEnd::Succeeded => 0,
+            None if has_succeeded => 0,
             None => return,
         };
 

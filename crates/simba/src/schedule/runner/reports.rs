@@ -1,97 +1,119 @@
-//! Records the scheduled times that do not run, and reports final outcomes to callbacks and alerts.
+//! Reports final outcomes to the log, to callbacks and to the alerts.
 
-use simba_core::schedule::{Calendar, Run, RunOutcome, Span, has_time};
+use std::future::pending;
+
+use simba_backend::{PlannedInstant, Roughly};
+use simba_core::{
+    job::{self, Entry, Kind},
+    schedule::{Calendar, Run, RunOutcome, Span},
+};
 use simba_parse::When;
 
-use super::term_runner::TermRunner;
+use super::term_runner::{RunnerExit, TermRunner};
 use crate::{
     driver::Event,
     redact::redact,
-    schedule::{alerts::are_lost_days, work::OnOutcome},
+    runtime::wait::lock,
+    schedule::{
+        job_status::{MIN_HANG, between},
+        record::JobEvent,
+        work::OnOutcome,
+    },
 };
 
 impl TermRunner<'_> {
-    pub(super) fn record_missed(&self, times: Option<Span>) {
-        if let Some(times) = times {
-            self.record_skipped(self.missed_entry(times));
+    /// Reports the entries that this node's writes have taken from the record.
+    pub(super) fn report_news(&self) {
+        let news = self.record.take_news();
+        let Some(job) = self.record.job().filter(|_| !news.is_empty()) else { return };
+
+        for (at, entry) in news.iter().enumerate() {
+            let name = self.term.name().clone();
+            let planned = entry.scheduled;
+            let is_owed = || !job.owed.within(planned..=planned).is_empty();
+            let has_sequel =
+                || news[at + 1..].iter().any(|later| (later.scheduled, later.kind) == (planned, entry.kind));
+
+            match entry.outcome {
+                RunOutcome::Paused => {
+                    self.notice(
+                        Some(planned),
+                        "skipped by a pause, as are all later runs until the pause ends",
+                    );
+                    continue;
+                }
+                // The report of a hung run stands for the times that it has blocked.
+                RunOutcome::Missed if entry.until.or(Some(planned)) <= *lock(&self.context.blocked_until) => {
+                    continue;
+                }
+                // The run restarts, or is settled.
+                RunOutcome::Interrupted if entry.kind == Kind::Scheduled && (!is_owed() || has_sequel()) => {
+                    continue;
+                }
+                RunOutcome::Interrupted => self.publish(Event::RunCutOff { name, planned }),
+                RunOutcome::Abandoned => {
+                    let restarts = job.plan.options.max_restarts.unwrap_or_default();
+                    self.publish(Event::RunAbandoned { name, planned, restarts });
+                }
+                _ => entry.report.note.iter().for_each(|note| self.notice(Some(planned), note)),
+            }
+            self.report(&entry.clone().into());
         }
     }
 
-    fn missed_entry(&self, times: Span) -> Run {
-        let mut run = Run::skipped(times, self.term.token(), RunOutcome::Missed);
-        run.lost_days = are_lost_days(&run, &self.plan.when, self.options, self.began_at);
-        run
-    }
+    /// Waits until an attempt hangs, and reports the scheduled times that it blocks. It may never return to
+    /// let the record find them missed.
+    pub(super) async fn report_hang(&self, run: &job::Run<When>) -> Result<(), RunnerExit> {
+        /// Its drop notes that the report also stands for the times that the run has blocked since.
+        struct Hang<'a>(&'a TermRunner<'a>);
 
-    /// Writes lost days before a claim passes over them, since no later leader could find them after a crash.
-    /// Other missed times are not worth delaying a run.
-    pub(super) async fn save_lost_days(&self, missed: Option<Span>) {
-        if let Some(entry) = missed.map(|times| self.missed_entry(times))
-            && entry.lost_days
-        {
-            self.record_skipped(entry);
+        impl Drop for Hang<'_> {
+            fn drop(&mut self) {
+                *lock(&self.0.context.blocked_until) = Some(self.0.now());
+            }
         }
 
-        // The takeover may have found some too.
-        if self.journal.has_unsaved_decision() && self.journal.history().runs.iter().any(|run| run.lost_days)
-        {
-            // The journal reports a failure.
-            drop(self.journal.saved().await);
-        }
-    }
+        self.sleep(MIN_HANG).await?;
+        let times = loop {
+            let Some(job) = self.record.job() else { return Ok(()) };
+            let Some(first_blocked) = job.plan.when.next_after(run.started) else { return Ok(()) };
+            let report_at = job.hangs_at(run).max(first_blocked);
 
-    pub(super) fn record_paused(&self, times: Span, reason: Option<String>) {
-        let mut run = Run::skipped(times, self.term.token(), RunOutcome::Paused);
-        run.error = reason;
-        self.record_skipped(run);
-    }
-
-    /// Records and reports scheduled times that did not run, unless this leader or an earlier one has done
-    /// that.
-    fn record_skipped(&self, run: Run) {
-        let history = self.journal.history();
-        if history.covers_skipped(&run) {
-            return;
-        }
-        self.record(run.clone());
-
-        let first = run.scheduled;
-        let is_continued =
-            history.runs.iter().any(|known| known.outcome == run.outcome && known.scheduled == first);
-        if run.outcome == RunOutcome::Missed && !history.was_blocked(&run) {
-            self.report_missed(&run);
-        } else if run.outcome == RunOutcome::Paused && !is_continued {
-            self.notice(Some(first), "skipped by a pause, as are all later runs until the pause ends");
-        }
-    }
-
-    /// Reports missed times, except those that an operator has repaired or marked as done.
-    pub(super) fn report_missed(&self, run: &Run) {
-        let history = self.journal.history();
-        let mut done: Vec<_> = history.successes().filter(|time| run.covers(*time)).collect();
-        done.sort_unstable();
-
-        // The times may be those of an earlier expression.
-        let former = history.former_patterns().filter_map(|pattern| pattern.parse::<When>().ok());
-        let mut expressions = [self.plan.when.clone()].into_iter().chain(former);
-        let has_these_times = |when: &When| {
-            let times = Span::of(when, run.scheduled, run.last_time());
-            has_time(when, run.scheduled) && times.is_some_and(|times| run.clone().with_times(times) == *run)
+            if job.is_paused(self.now()) {
+                self.sleep(self.shared.timing.lease()).await?;
+            } else if self.now() < report_at {
+                self.sleep(self.time_until(report_at)).await?;
+            } else if let Some(times) = Span::of(&job.plan.when, first_blocked, self.now()) {
+                break times;
+            } else {
+                return Ok(());
+            }
         };
-        let when = if done.is_empty() { None } else { expressions.find(has_these_times) };
-        let Some(when) = when else { return self.report(run) };
 
-        let mut first = Some(run.scheduled);
-        let mut missed = Vec::new();
-        for time in done.into_iter().filter(|time| has_time(&when, *time)) {
-            missed.extend(first.and_then(|first| Span::before(&when, first, time)));
-            first = when.next_after(time);
-        }
-        missed.extend(first.and_then(|first| Span::of(&when, first, run.last_time())));
+        let lasted = Roughly(between(run.started, self.now()));
+        let why = format!("blocked by an earlier run that is still in progress after {lasted}");
+        self.notice(Some(times.first), &why);
 
-        for times in missed {
-            self.report(&run.clone().with_times(times));
-        }
+        let mut blocked = self.unrecorded(times.first, RunOutcome::Missed, why);
+        blocked.until = Some(times.last).filter(|last| *last > times.first);
+        blocked.count = times.count;
+        self.report(&blocked.into());
+
+        let _hang = Hang(self);
+
+        // This takes those times from the news, or the next leader would report them again.
+        *lock(&self.context.blocked_until) = Some(self.now());
+        drop(self.record.send(JobEvent::Lead(self.tenure.describe())).await);
+        self.report_news();
+        pending().await
+    }
+
+    /// An entry that is only reported.
+    pub(super) fn unrecorded(&self, time: PlannedInstant, outcome: RunOutcome, error: String) -> Entry {
+        let mut entry = Entry::new(time, Kind::Scheduled, outcome, self.term.token());
+        entry.node = Some(self.shared.node.clone());
+        entry.report.error = Some(error);
+        entry
     }
 
     fn listeners(&self) -> impl Iterator<Item = &OnOutcome> {
@@ -104,17 +126,7 @@ impl TermRunner<'_> {
 
     /// Passes a final outcome to the user's callback, and to the alerts.
     pub(super) fn report(&self, run: &Run) {
-        if !self.has_listener() {
-            return;
-        }
-
-        let mut run = run.clone();
-        if !run.manual {
-            // Only the history knows the attempts of earlier terms.
-            run.attempt = run.attempt.max(self.journal.history().attempts(run.scheduled));
-        }
-
-        for error in self.listeners().filter_map(|listener| listener.call(&run).err()) {
+        for error in self.listeners().filter_map(|listener| listener.call(run).err()) {
             self.publish(Event::ListenerPanicked {
                 name: self.term.name().clone(),
                 error: redact(&error).into(),

@@ -1,24 +1,28 @@
 //! What each part of the runner has at hand: the term and its schedule, the clocks, and the log.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use simba_backend::PlannedInstant;
 use simba_parse::ScheduleOptions;
 
+use super::next::Memory;
 use crate::{
     driver::{Event, Shared},
     election::{Flow, Term},
     schedule::{
-        handover::NextRun,
+        handover::Tenure,
         job_status::between,
         plan::{Context, Plan},
         progress::ProgressReporter,
-        stored::journal::Journal,
+        record::JobRecord,
     },
 };
 
 /// The longest sleep without reading the wall clock. If the clock is set forward, a run starts at most this
-/// late, well before it [counts as missed](simba_core::schedule::Agenda::LATE).
+/// late, well before it is missed.
 const WALL_CLOCK_CHECK: Duration = Duration::from_secs(10);
 
 /// The term is over, or this definition of the schedule has nothing more to do in it.
@@ -29,12 +33,13 @@ pub(super) struct TermRunner<'a> {
     pub(super) context: &'a Arc<Context>,
     pub(super) plan: &'a Plan,
     pub(super) options: &'a ScheduleOptions,
-    pub(super) journal: &'a Arc<Journal>,
+    pub(super) record: &'a JobRecord,
     pub(super) shared: &'a Arc<Shared>,
     pub(super) term: &'a Term,
+    pub(super) tenure: &'a Tenure,
     pub(super) progress: ProgressReporter,
     pub(super) began_at: PlannedInstant,
-    pub(super) next_run: Arc<NextRun>,
+    pub(super) memory: Mutex<Memory>,
 }
 
 impl Drop for TermRunner<'_> {
@@ -55,13 +60,6 @@ impl TermRunner<'_> {
 
     pub(super) fn now(&self) -> PlannedInstant {
         self.shared.clock.wall()
-    }
-
-    /// The time up to which this definition's scheduled times have arrived. They end with an edit.
-    pub(super) fn schedule_time(&self) -> PlannedInstant {
-        let plan = self.plan.replaced.is_cancelled().then(|| self.journal.history().plan).flatten();
-        let edit = plan.and_then(|plan| plan.edited);
-        edit.map_or(self.now(), |edit| edit.min(self.now()))
     }
 
     /// The time between two tries of something that should soon succeed: small beside a renew interval.

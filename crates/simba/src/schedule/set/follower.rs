@@ -142,7 +142,7 @@ impl<K: Clone + Send + Sync + 'static> Starter for Template<K> {
         Ok(handle)
     }
 
-    fn replace(&self, handle: &Handle, _: &Job<K>, job: &Job<K>) -> Result<(), String> {
+    fn replace(&self, handle: &Handle, job: &Job<K>) -> Result<(), String> {
         self.define(job, |schedule, state| {
             schedule.replace(&handle.election, state, |tick, (work, key)| work(tick, key))
         })

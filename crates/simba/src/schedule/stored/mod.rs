@@ -2,13 +2,7 @@
 //!
 //! Processes of other versions share these formats, so a format may only gain fields.
 
-pub(super) mod backfill;
-mod damage;
 pub(super) mod definition;
 pub(super) mod history;
-pub(super) mod journal;
-pub(super) mod last_seen;
 pub(super) mod patterns;
-pub(super) mod repair;
-pub(super) mod trigger_register;
 pub(super) mod warnings;

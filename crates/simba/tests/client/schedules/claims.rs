@@ -1,4 +1,4 @@
-//! The claim of a scheduled time, when the store fails or has a later one.
+//! The start of a scheduled time, when the store fails or has a later term.
 
 use super::*;
 
@@ -9,16 +9,13 @@ async fn the_store_may_be_gone_when_a_run_is_due() {
     let runs = Runs::default();
     let mut events = simba.events();
     led(&start(&simba, "a", &runs, Missed::Once)).await;
-    lab.run_until("it has begun", || {
-        lab.store.inner.with_store(|store, _| store.last_claim(&name("nightly")).is_some())
-    })
-    .await;
+    lab.run_until("it has begun", || !stored(&lab).is_empty()).await;
 
     // A second before it is due the store is lost, and with it the term.
     lab.run_until("almost due", || wall(&lab) >= ORIGIN + 59_000).await;
     lab.store.set(Mode::Fail);
     lab.run_for(secs(40)).await;
-    assert_eq!(runs.count(), 0, "what was not claimed is not run");
+    assert_eq!(runs.count(), 0, "no run starts without a write");
 
     lab.store.set(Mode::Pass);
     lab.run_until("it is made up for", || runs.count() == 1).await;
@@ -35,7 +32,7 @@ async fn a_new_job_runs_the_time_that_comes_while_its_leader_reads() {
     for missed in [Missed::Once, Missed::Skip, up_to(3)] {
         let lab = Lab::new();
         lab.clock.advance(secs(58));
-        lab.store.set(Mode::LedgerUnread);
+        lab.store.set(Mode::Unread);
         let simba = lab.node("a");
         let runs = Runs::default();
         led(&start(&simba, "a", &runs, missed)).await;
@@ -62,19 +59,15 @@ async fn a_claim_that_was_granted_before_a_pause_runs_although_its_answer_was_lo
 
 async fn lose_the_answer_to_a_claim(is_paused: bool) {
     let lab = Lab::new();
+    // No renewal fails before the start.
+    lab.clock.advance(secs(3));
     let simba = lab.node("a");
     let runs = Runs::default();
     led(&start(&simba, "a", &runs, Missed::Once)).await;
     lab.run_until("almost due", || wall(&lab) >= ORIGIN + 59_000).await;
 
     lab.store.set(Mode::LoseReply);
-    lab.run_until("it was claimed", || {
-        lab.store
-            .inner
-            .with_store(|store, _| store.last_claim(&name("nightly")))
-            .is_some_and(|last| last.planned.as_millis() == ORIGIN + 60_000)
-    })
-    .await;
+    lab.run_until("its start is written", || stored(&lab).contains("\"run\":{")).await;
     lab.store.set(Mode::Pass);
     if is_paused {
         let options = simba::schedule::PauseOptions::default();

@@ -48,10 +48,7 @@ async fn a_claim_from_a_clock_that_was_ahead_is_reported() {
     lab.clock.set_unix_millis(ORIGIN + 2 * DAY);
     let a = lab.node("a");
     led(&start(&a, "a", &runs, Missed::Once)).await;
-    lab.run_until("it has begun", || {
-        lab.store.inner.with_store(|store, _| store.last_claim(&name("nightly")).is_some())
-    })
-    .await;
+    lab.run_until("a run", || runs.count() == 1).await;
     soon("closed", a.close()).await;
 
     lab.clock.set_unix_millis(ORIGIN);
@@ -61,9 +58,9 @@ async fn a_claim_from_a_clock_that_was_ahead_is_reported() {
     let why = held_up(&mut events, "ahead").await;
     assert!(why.contains("2d ahead") && why.contains("clock"), "{why}");
     lab.run_for(PERIOD + secs(5)).await;
-    assert_eq!(runs.count(), 0, "nothing runs before that instant");
+    assert_eq!(runs.count(), 1, "nothing runs before that instant");
 
-    lab.clock.set_unix_millis(ORIGIN + 2 * DAY + 59_000);
-    lab.run_until("its time has come", || runs.count() == 1).await;
+    lab.clock.set_unix_millis(ORIGIN + 2 * DAY + 119_000);
+    lab.run_until("its time has come", || runs.count() == 2).await;
     soon("closed", b.close()).await;
 }

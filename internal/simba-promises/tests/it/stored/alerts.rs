@@ -77,7 +77,7 @@ fn upgrade(remind_after: &str, count: usize) -> Result<String, Box<dyn std::erro
 
     // All jobs are checked together. The sleep lets a needless alert arrive, after its second look.
     shell.succeed(&format!(
-        "chmod 600 jobs.toml; touch alerts; simba cron jobs.toml --lease 5m --renew 1s & \
+        "chmod 600 jobs.toml; touch alerts; simba cron jobs.toml --lease 8s --renew 1s & \
          await sh -c 'test $(wc -l < alerts) -ge {count}' && sleep 6 && kill $! && wait"
     ));
     assert!(!shell.path("mail").exists());

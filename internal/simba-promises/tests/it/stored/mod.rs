@@ -27,12 +27,14 @@ use simba::{
     inspecting::Forced,
     schedule::{RunEnd, ScheduleRecord},
 };
+use tokio::task::{JoinHandle, spawn_blocking};
 
 use crate::old::{V0_2_0, data, dumped, since};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
 type Done = Result<(), Box<dyn std::error::Error>>;
+type Check = JoinHandle<Result<(), String>>;
 
 /// The dump of a store, with the current time in microseconds.
 fn as_of_now(text: &str) -> String {
@@ -66,7 +68,6 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
     let simba = connect(url, &StoreOptions::default(), &stored["identity"]).await?;
     let inspector = simba.inspect().limit(LIMIT);
     has_leases(&inspector, stored).await?;
-    conversion::keeps_every_job(&inspector).await?;
     if since(V0_2_0).iter().any(|later| later == commit) {
         reports::are_the_same(commit, kind, url)?;
     }
@@ -81,7 +82,12 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
     assert_eq!(json!({ "planned": claim.planned.as_millis(), "finished": claim.finished }), stored["claim"]);
     assert_eq!(claim.token.get(), last("nightly"));
     if let Some(expected) = stored.get("schedules") {
-        assert_eq!(&inspector.schedules("").await?.iter().map(schedule).collect::<Value>(), expected);
+        // The last run now comes from the history, which knows that `complete()` was a success.
+        let mut expected = expected.clone();
+        if stored.get("completed_ms").is_some() {
+            expected["receipts"]["exit_code"] = 0.into();
+        }
+        assert_eq!(inspector.schedules("").await?.iter().map(schedule).collect::<Value>(), expected);
     }
     if let Some(expected) = stored.get("history") {
         has_records(&inspector, expected).await?;
@@ -92,47 +98,23 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
     }
     if let Some(expected) = stored.get("payroll") {
         operations::has_the_runs(&inspector, expected).await?;
-        operations::continues_the_alert_and_repeats_no_request(url);
-    }
-    if let Some(waiting) = stored["handed_over_ms"].as_u64() {
-        operations::continues_what_was_left_open(url, waiting);
-    }
-    if stored["schedules"].get("export").is_some() {
-        operations::continues_the_alert_of_each_route(url);
     }
     if let Some(expected) = stored.get("invoices") {
         owed::has_the_account(&inspector, expected).await?;
-        owed::continues_the_account(&inspector, url, expected).await?;
     }
-    if let Some(expected) = stored.get("refunds") {
-        owed::keeps_what_was_cleared_or_repaired(url, expected)?;
+    if stored.get("moved").is_some() {
+        operations::has_the_move(&inspector).await?;
     }
-    if let Some(expected) = stored.get("backup") {
-        owed::owes_only_the_latest_runs(&inspector, url, expected).await?;
+    if let Some(since) = stored["held_up_since_ms"].as_u64() {
+        owed::is_held_up(&inspector, since).await?;
     }
-    if let Some(expected) = stored["lost_day_ms"].as_u64() {
-        owed::keeps_the_lost_day(&inspector, url, expected).await?;
-    }
-    if let Some(expected) = stored.get("transfers") {
-        owed::keeps_the_repair_of_an_unrecorded_run(&inspector, url, expected).await?;
-    }
-    if let Some(expected) = stored["held_up_since_ms"].as_u64() {
-        owed::stays_held_up(&inspector, url, expected).await?;
-    }
-    if let Some(failed) = stored["pending_retry_ms"].as_u64() {
-        operations::starts_the_pending_retry(url, failed);
-    }
-    if let Some(completed) = stored["completed_ms"].as_u64() {
-        operations::does_not_restart_the_completed_run(url, completed);
-    }
+    jobs_continue(&simba, url, stored).await?;
+
     if stored["tokens"].get("migrate").is_some() {
         operations::runs_only_the_unfinished_key(url);
     }
     if stored["tokens"].get("shards.m:").is_some() {
         operations::continues_the_resized_group(url, [last("shards.0"), last("shards.1")]);
-    }
-    if let Some(expected) = stored.get("moved") {
-        operations::has_the_move(&inspector, expected).await?;
     }
     if let Some(token) = stored["keyed"].as_u64().and_then(FencingToken::new) {
         keeps_the_keyed_lock(&simba, token).await?;
@@ -158,6 +140,51 @@ async fn opens_whole(commit: &str, kind: &str, url: &str, is_queued: impl AsyncF
     let simba = connect(url, &staging, &stored["staging_identity"]).await?;
     acquires_above(&simba, "free", stored["staging"].as_u64().ok_or("a token")?).await?;
     simba.close().await;
+    Ok(())
+}
+
+/// Nodes take all jobs over, at the same time because each waits for a lease duration.
+async fn jobs_continue(simba: &Simba, url: &str, stored: &Value) -> Done {
+    let mut checks: Vec<(&[&str], Check)> = Vec::new();
+    let mut add = |jobs, key: &Value, check: fn(&str, &Value) -> Done| {
+        let (url, key) = (url.to_owned(), key.clone());
+        if !key.is_null() {
+            checks.push((jobs, spawn_blocking(move || check(&url, &key).map_err(|error| error.to_string()))));
+        }
+    };
+
+    add(&["payroll"], &stored["payroll"], operations::continues_the_alert_and_repeats_no_request);
+    add(
+        &["audit", "ledger", "seasonal"],
+        &stored["handed_over_ms"],
+        operations::continues_what_was_left_open,
+    );
+    add(&["export"], &stored["schedules"]["export"], operations::continues_the_alert_of_each_route);
+    add(&["payouts"], &stored["pending_retry_ms"], operations::starts_the_pending_retry);
+    add(&["receipts"], &stored["completed_ms"], operations::does_not_restart_the_completed_run);
+    add(&["invoices"], &stored["invoices"], owed::continues_the_account);
+    add(&["refunds"], &stored["refunds"], owed::keeps_what_was_cleared_or_repaired);
+    add(&["transfers"], &stored["transfers"], owed::keeps_the_repair_of_an_unrecorded_run);
+
+    let inspector = simba.inspect().limit(LIMIT);
+    let mut others = inspector.schedules("").await?;
+    others.retain(|job| {
+        job.leader.is_none() && !checks.iter().any(|(jobs, _)| jobs.contains(&job.name.as_str()))
+    });
+
+    owed::has_the_special_cases(&inspector, stored).await?;
+    conversion::keeps_every_job(url, &others).await?;
+    owed::has_the_special_cases(&inspector, stored).await?;
+
+    for (_, check) in checks {
+        check.await??;
+    }
+    if let Some(expected) = stored.get("invoices") {
+        owed::lacks_only_the_repaired_run(&inspector, expected).await?;
+    }
+    if stored.get("history").is_some() {
+        assert!(inspector.resume_schedule("report").await?, "the pause has been converted");
+    }
     Ok(())
 }
 
@@ -216,7 +243,6 @@ async fn has_records(inspector: &Inspector, expected: &Value) -> Done {
         (pause.reason.as_deref(), pause.until, pause.resumed),
         (Some("database migration"), None, None)
     );
-    assert!(inspector.resume_schedule("report").await?, "the old record can be replaced");
     assert!(!inspector.is_schedule("retired").await?);
     let held = inspector.who("held").await?.ok_or("the lease is lost")?;
     assert_eq!(inspector.address(&held).await?.as_deref(), Some("http://old-1.example"));
@@ -230,8 +256,10 @@ async fn has_attempts_and_installation(inspector: &Inspector, stored: &Value) ->
     assert_eq!(retried, stored["retried"]);
     assert_eq!(history.failures, stored["failures"]);
 
-    let installed = history.plan.and_then(|plan| plan.installed).ok_or("the installation time is lost")?;
-    assert_eq!(installed.as_millis(), stored["installed_ms"]);
+    // No time of that schedule from before its installation is due.
+    let owed = inspector.schedule("nightly").await?.ok_or("the job is lost")?.owed(inspector.wall_clock());
+    let installed = stored["installed_ms"].as_u64().ok_or("a time")?;
+    assert!(owed.iter().all(|time| time.had_started() || time.scheduled.as_millis() > installed), "{owed:?}");
     Ok(())
 }
 
@@ -267,7 +295,7 @@ async fn acquires_above(simba: &Simba, name: &str, last: u64) -> Done {
 
 #[tokio::test]
 async fn sqlite_opens_whole() -> Done {
-    for commit in dumped() {
+    for commit in dumped().into_iter().rev() {
         let directory = tempfile::tempdir()?;
         let path = directory.path().join("simba.db");
         let open = || simba::sqlite::rusqlite::Connection::open(&path).expect("a file of ours");

@@ -1,5 +1,7 @@
 //! The records of alerts, cancellations, backfills, handovers, retries, resizes, moves and `--once`.
 //!
+//! A `simba resume` succeeds once its job is converted.
+//!
 //! The yearly jobs with alerts get `latest_only`. Otherwise they would rightly report lost days, once a dump
 //! is old enough to have missed two runs.
 
@@ -29,12 +31,12 @@ pub(super) async fn has_the_runs(inspector: &Inspector, expected: &Value) -> Don
 
 /// The failure of `payroll` was reported, so only its recovery is news. The old request for a past time has
 /// been served, and the old cancellation is not meant for a new run.
-pub(super) fn continues_the_alert_and_repeats_no_request(url: &str) {
+pub(super) fn continues_the_alert_and_repeats_no_request(url: &str, _: &Value) -> Done {
     let shell = Shell::on(today(), url);
     shell.succeed(
-        "simba every payroll --every 365d --latest-only --lease 5m --renew 1s \
+        "simba every payroll --every 365d --latest-only --lease 8s --renew 1s \
            --on-alert 'echo $SIMBA_ALERT >> alerts' -c 'echo $SIMBA_SCHEDULED_AT >> runs' & \
-         simba wait payroll --held \
+         await simba resume payroll 2> waits \
            && simba trigger payroll --at 2020-02-29T03:00:00Z --wait --timeout 50s \
            && simba trigger payroll --wait --timeout 50s \
            && await grep -s recovered alerts && kill $! && wait",
@@ -42,6 +44,7 @@ pub(super) fn continues_the_alert_and_repeats_no_request(url: &str) {
 
     assert_eq!(shell.succeed("cat alerts"), "recovered\n");
     assert_eq!(shell.succeed("grep -o '^2020-..-..' runs"), "2020-02-29\n");
+    Ok(())
 }
 
 const OPEN_JOBS: &str = r#"
@@ -66,14 +69,15 @@ command = "true"
 /// The failure of `audit` has reached nobody, so it is sent before the recovery. The run of `ledger` that was
 /// `waiting` when its leader stopped starts now, against its policy. And `seasonal` was switched off, so it
 /// has missed nothing.
-pub(super) fn continues_what_was_left_open(url: &str, waiting: u64) {
+pub(super) fn continues_what_was_left_open(url: &str, waiting: &Value) -> Done {
+    let waiting = waiting.as_u64().ok_or("a time")?;
     let shell = Shell::on(today(), url);
     let jobs = OPEN_JOBS.replace("{offset}", &(waiting % YEAR / 1_000).to_string());
     fs::write(shell.path("jobs.toml"), jobs).expect("a directory of ours");
 
     shell.succeed(
-        "chmod 600 jobs.toml; simba cron jobs.toml --node old-1 --lease 5m --renew 1s & \
-         simba wait audit --held && simba trigger audit --wait --timeout 50s \
+        "chmod 600 jobs.toml; simba cron jobs.toml --node old-1 --lease 8s --renew 1s & \
+         await simba resume audit 2> waits && simba trigger audit --wait --timeout 50s \
            && await grep -s recovered alerts && await test -s runs \
            && await sh -c 'simba history seasonal | grep -q \"switched off\"' && kill $! && wait",
     );
@@ -82,28 +86,31 @@ pub(super) fn continues_what_was_left_open(url: &str, waiting: u64) {
     // The time of a later year displaces the run that waits.
     let latest = waiting + (BootClock.unix_millis() - waiting) / YEAR * YEAR;
     assert_eq!(shell.succeed("cat runs"), format!("ledger@{latest}\n"));
+    Ok(())
 }
 
 /// The failure of `export` has reached its mailbox, so only the hook still gets it. Both get the recovery.
-pub(super) fn continues_the_alert_of_each_route(url: &str) {
+pub(super) fn continues_the_alert_of_each_route(url: &str, _: &Value) -> Done {
     let shell = Shell::on(today(), url);
     shell.succeed(
-        "simba every export --every 365d --latest-only --lease 5m --renew 1s --mail-to ops@example.com \
+        "simba every export --every 365d --latest-only --lease 8s --renew 1s --mail-to ops@example.com \
            --on-alert 'echo $SIMBA_ALERT >> alerts; echo \"$SIMBA_SUBJECT\" > $SIMBA_ALERT' -- true & \
-         simba wait export --held && simba trigger export --wait --timeout 50s \
+         await simba resume export 2> waits && simba trigger export --wait --timeout 50s \
            && await test -s recovered && await grep -sFf recovered mail && kill $! && wait",
     );
 
     assert_eq!(shell.succeed("cat alerts"), "failing\nrecovered\n");
     let mail = shell.succeed("cat mail");
     assert_eq!(mail.matches("\nSubject: ").count(), 1, "{mail}");
+    Ok(())
 }
 
 /// The run of `payouts` has `failed`, and its leader stopped before the retry.
-pub(super) fn starts_the_pending_retry(url: &str, failed: u64) {
+pub(super) fn starts_the_pending_retry(url: &str, failed: &Value) -> Done {
+    let failed = failed.as_u64().ok_or("a time")?;
     let shell = Shell::on(today(), url);
     shell.succeed(&format!(
-        "simba every payouts --every 365d --offset {}s --retries 2 --retry-delay 30s --lease 5m --renew 1s \
+        "simba every payouts --every 365d --offset {}s --retries 2 --retry-delay 30s --lease 8s --renew 1s \
            -c 'echo $SIMBA_RUN_ID $SIMBA_RETRY >> runs' & await test -s runs && kill $! && wait",
         failed % YEAR / 1_000
     ));
@@ -111,15 +118,18 @@ pub(super) fn starts_the_pending_retry(url: &str, failed: u64) {
     // No retry starts after the next scheduled time.
     let latest = failed + (BootClock.unix_millis() - failed) / YEAR * YEAR;
     assert_eq!(shell.succeed("cat runs"), format!("payouts@{latest} {}\n", u8::from(latest == failed)));
+    Ok(())
 }
 
 /// The process of `receipts` crashed after `complete()`. A restart would come before any later run.
-pub(super) fn does_not_restart_the_completed_run(url: &str, completed: u64) {
+pub(super) fn does_not_restart_the_completed_run(url: &str, completed: &Value) -> Done {
+    let completed = completed.as_u64().ok_or("a time")?;
     let first = Shell::on(today(), url).succeed(
-        "simba every receipts --every 5s --missed skip --at-least-once --lease 5m --renew 1s \
+        "simba every receipts --every 5s --missed skip --at-least-once --lease 8s --renew 1s \
            -c 'echo ${SIMBA_RUN_ID#*@} >> runs' & await test -s runs && kill $! && wait && head -1 runs",
     );
     assert!(first.trim().parse::<u64>().expect("a time") > completed, "{first}");
+    Ok(())
 }
 
 /// `shards` has a token floor. A member works on each partition, with a token above its `last` one.
@@ -138,12 +148,10 @@ pub(super) fn continues_the_resized_group(url: &str, last: [u64; 2]) {
 }
 
 /// The leader of `moving` has released it for a candidate with a higher priority.
-pub(super) async fn has_the_move(inspector: &Inspector, expected: &Value) -> Done {
+pub(super) async fn has_the_move(inspector: &Inspector) -> Done {
     let job = inspector.schedules("moving").await?.pop().ok_or("the job is lost")?;
 
-    let moved = job.history.moved().ok_or("the move is lost")?;
-    assert_eq!(moved.at.as_millis(), expected["at_ms"]);
-    assert_eq!(moved.next_run.as_millis(), expected["next_run_ms"]);
+    assert!(job.leader.is_none());
 
     let priorities: Vec<_> = job.candidates.iter().map(|candidate| candidate.priority).collect();
     assert_eq!(priorities, [Some(10)]);

@@ -6,16 +6,12 @@
 use serde_json::{Value, json};
 use simba::{
     Inspector, PlannedInstant,
-    backend::RecordKind,
     clock::{BootClock, Clock},
-    schedule::{RunOutcome, ScheduleRecord},
+    schedule::RunOutcome,
 };
 
 use super::Done;
 use crate::shell::{Shell, today};
-
-/// It was marked as done although it was never owed, so it has no entry.
-const MISTYPED: u64 = 1_580_439_600_000;
 
 fn now() -> PlannedInstant {
     PlannedInstant::from_millis(BootClock.unix_millis()).expect("the current time")
@@ -48,7 +44,6 @@ async fn owes(inspector: &Inspector, expected: &[Value]) -> Done {
 
 pub(super) async fn has_the_account(inspector: &Inspector, expected: &Value) -> Done {
     let history = inspector.history("invoices").await?;
-    assert!(history.repairs().any(|time| time.as_millis() == MISTYPED), "{history:?}");
 
     let repairs = history.runs.iter().filter(|run| run.backfill);
     let repairs = repairs.map(|run| {
@@ -59,17 +54,21 @@ pub(super) async fn has_the_account(inspector: &Inspector, expected: &Value) -> 
     owes(inspector, entries(&expected["owed"])).await
 }
 
-/// A leader that would restart and catch up runs only the settled time that an operator asks for. The other
-/// ones are still owed after it has rewritten the history.
-pub(super) async fn continues_the_account(inspector: &Inspector, url: &str, expected: &Value) -> Done {
+/// The time of the latest failure, and the other owed runs.
+fn without_latest_failure(expected: &Value) -> (u64, Vec<Value>) {
     let mut owed = entries(&expected["owed"]).to_vec();
-    let last = owed.last().map(time).ok_or("an owed time")?;
-    let latest_failure = owed.iter().rposition(|entry| entry["outcome"] == "failed").ok_or("a failure")?;
-    let repaired = time(&owed.remove(latest_failure));
+    let latest_failure = owed.iter().rposition(|entry| entry["outcome"] == "failed").expect("a failure");
+    (time(&owed.remove(latest_failure)), owed)
+}
+
+/// A leader that would restart and catch up runs only the settled time that an operator asks for.
+pub(super) fn continues_the_account(url: &str, expected: &Value) -> Done {
+    let last = entries(&expected["owed"]).last().map(time).ok_or("an owed time")?;
+    let (repaired, _) = without_latest_failure(expected);
 
     let shell = Shell::on(today(), url);
     shell.succeed(&format!(
-        "simba every invoices --every 2s --at-least-once --lease 5m --renew 1s \
+        "simba every invoices --every 2s --at-least-once --lease 8s --renew 1s \
            -c 'echo ${{SIMBA_RUN_ID#*@}} >> runs' & \
          await test -s runs && simba trigger invoices --at $(date -u -d @{} +%FT%TZ) --wait --timeout 50s \
            && kill $! && wait",
@@ -79,8 +78,12 @@ pub(super) async fn continues_the_account(inspector: &Inspector, url: &str, expe
     let mut runs: Vec<u64> = shell.succeed("cat runs").lines().map(str::parse).collect::<Result<_, _>>()?;
     runs.retain(|run| *run <= last);
     assert_eq!(runs, [repaired]);
+    Ok(())
+}
 
-    owes(inspector, &owed).await
+/// The other runs are still owed after that.
+pub(super) async fn lacks_only_the_repaired_run(inspector: &Inspector, expected: &Value) -> Done {
+    owes(inspector, &without_latest_failure(expected).1).await
 }
 
 /// A manual run of `refunds` has cleared uncertain runs and a failed one. They stay so under a new leader,
@@ -88,7 +91,7 @@ pub(super) async fn continues_the_account(inspector: &Inspector, url: &str, expe
 pub(super) fn keeps_what_was_cleared_or_repaired(url: &str, expected: &Value) -> Done {
     let repaired = expected["repaired"].as_str().ok_or("a scheduled time")?;
     let printed = Shell::on(today(), url).succeed(&format!(
-        "simba every refunds --every 5s --lease 5m --renew 1s -c 'echo $SIMBA_SCHEDULED_AT >> runs' & \
+        "simba every refunds --every 5s --lease 8s --renew 1s -c 'echo $SIMBA_SCHEDULED_AT >> runs' & \
          await test -s runs && simba trigger refunds --at {repaired} --owed --wait --timeout 50s \
            && kill $! && wait && ! grep {repaired} runs && simba history refunds --owed --json"
     ));
@@ -104,79 +107,42 @@ pub(super) fn keeps_what_was_cleared_or_repaired(url: &str, expected: &Value) ->
     Ok(())
 }
 
-/// A job as it was stored, and after today's command has rewritten its history for an unrelated mark.
-async fn stored_and_rewritten(
-    inspector: &Inspector,
-    url: &str,
-    name: &str,
-) -> Result<[ScheduleRecord; 2], Box<dyn std::error::Error>> {
-    let stored = inspector.schedule(name).await?.ok_or("the job is lost")?;
-
-    let mark = format!("simba mark-done {name} --at @{} --reason typo", MISTYPED / 1_000);
-    Shell::on(today(), url).succeed(&mark);
-
-    let rewritten = inspector.schedule(name).await?.ok_or("the job is lost")?;
-    assert!(rewritten.history.repairs().any(|time| time.as_millis() == MISTYPED), "{rewritten:?}");
-    Ok([stored, rewritten])
-}
-
-/// `backup` has `latest_only`, and one success, which its archive has noted. The failure before that is not
-/// owed, but the later ones are.
-pub(super) async fn owes_only_the_latest_runs(inspector: &Inspector, url: &str, expected: &Value) -> Done {
-    for job in stored_and_rewritten(inspector, url, "backup").await? {
-        let failed = job.owed(now()).into_iter().filter(|owed| owed.outcome == Some(RunOutcome::Failed));
-        assert_eq!(failed.map(|owed| owed.scheduled.as_millis()).collect::<Value>(), expected["failed_ms"]);
-        assert_eq!(serde_json::to_value(&job.history)?["archive"]["succeeded_ms"], expected["succeeded_ms"]);
-    }
-    Ok(())
-}
-
-/// Two edits of `taxes` have skipped a yearly run. It is owed, and still flagged for an alert.
-pub(super) async fn keeps_the_lost_day(inspector: &Inspector, url: &str, expected: u64) -> Done {
-    for job in stored_and_rewritten(inspector, url, "taxes").await? {
-        let flagged = job.history.runs.iter().filter(|run| run.lost_days);
-        assert_eq!(flagged.map(|run| run.scheduled.as_millis()).collect::<Vec<_>>(), [expected]);
-
-        let oldest = job.owed(now()).into_iter().next().ok_or("an owed run")?;
-        assert_eq!(oldest.scheduled.as_millis(), expected);
-        assert!(oldest.is_uncertain);
-    }
-    Ok(())
-}
-
 /// A run of `transfers` was repaired although the history lacked its end. A new leader does not serve that
-/// request again, and keeps it whole when it adds the repair of a missed run to the list.
-pub(super) async fn keeps_the_repair_of_an_unrecorded_run(
-    inspector: &Inspector,
-    url: &str,
-    expected: &Value,
-) -> Done {
+/// request again.
+pub(super) fn keeps_the_repair_of_an_unrecorded_run(url: &str, expected: &Value) -> Done {
     let repaired = expected["repaired"].as_str().ok_or("a scheduled time")?;
     let missed = expected["missed"].as_str().ok_or("a scheduled time")?;
-    let name = "transfers".parse()?;
-    let requests = async || -> Result<Value, Box<dyn std::error::Error>> {
-        let record =
-            inspector.record(RecordKind::new("repair"), &name).await?.ok_or("the requests are lost")?;
-        Ok(serde_json::from_str(&record.text)?)
-    };
-
-    let stored = requests().await?;
-    assert_eq!(stored[0][0]["repair"]["unrecorded"], true, "{stored}");
 
     Shell::on(today(), url).succeed(&format!(
-        "simba every transfers --every 5s --missed skip --lease 5m --renew 1s -c 'echo $SIMBA_SCHEDULED_AT >> runs' & \
-         simba wait transfers --held && simba trigger transfers --at {missed} --owed --wait --timeout 50s \
+        "simba every transfers --every 5s --missed skip --lease 8s --renew 1s -c 'echo $SIMBA_SCHEDULED_AT >> runs' & \
+         await simba resume transfers 2> waits && simba trigger transfers --at {missed} --owed --wait --timeout 50s \
            && kill $! && wait && grep {missed} runs && ! grep {repaired} runs"
     ));
-    assert_eq!(entries(&requests().await?)[1..], *entries(&stored));
+    Ok(())
+}
+
+/// These hold before and after the conversion.
+pub(super) async fn has_the_special_cases(inspector: &Inspector, stored: &Value) -> Done {
+    // `backup` has `latest_only`, and one success. Only the failures after that are owed.
+    if let Some(expected) = stored.get("backup") {
+        let job = inspector.schedule("backup").await?.ok_or("the job is lost")?;
+        let failed = job.owed(now()).into_iter().filter(|owed| owed.outcome == Some(RunOutcome::Failed));
+        assert_eq!(failed.map(|owed| owed.scheduled.as_millis()).collect::<Value>(), expected["failed_ms"]);
+    }
+
+    // Two edits of `taxes` have skipped a yearly run.
+    if let Some(expected) = stored["lost_day_ms"].as_u64() {
+        let job = inspector.schedule("taxes").await?.ok_or("the job is lost")?;
+        let oldest = job.owed(now()).into_iter().next().ok_or("an owed run")?;
+        assert_eq!((oldest.scheduled.as_millis(), oldest.is_uncertain), (expected, true));
+    }
     Ok(())
 }
 
 /// The last claim of `skewed` was ahead of its leader's clock, which has held it up since this time.
-pub(super) async fn stays_held_up(inspector: &Inspector, url: &str, expected: u64) -> Done {
-    for job in stored_and_rewritten(inspector, url, "skewed").await? {
-        let since = job.history.plan.and_then(|plan| plan.held_up_since);
-        assert_eq!(since.map(PlannedInstant::as_millis), Some(expected));
-    }
+pub(super) async fn is_held_up(inspector: &Inspector, expected: u64) -> Done {
+    let job = inspector.schedule("skewed").await?.ok_or("the job is lost")?;
+    let status = job.status(PlannedInstant::from_millis(expected + 70_000).ok_or("a time")?);
+    assert_eq!(status.overdue.as_secs(), 70);
     Ok(())
 }

@@ -55,7 +55,15 @@ pub(super) fn are_the_same(commit: &str, kind: &str, url: &str) -> Done {
         let (lists, was) = (ask(&format!("history {name} --owed"))?, &recorded["owed"][name]);
         for list in ["owed", "cleared"] {
             let settled = entries(&was[list]).iter().take_while(|run| run["final"] == true);
-            let settled: Vec<_> = settled.cloned().collect();
+            let mut settled: Vec<_> = settled.cloned().collect();
+
+            // A record keeps the start of an attempt only in its entry of the history.
+            let has_entry = |run: &Value| {
+                entries(&history["runs"]).iter().any(|entry| entry["started_ms"] == run["started_ms"])
+            };
+            for run in settled.iter_mut().filter(|run| !has_entry(run)) {
+                (run["started"], run["started_ms"]) = (Value::Null, Value::Null);
+            }
             assert_begins_with(entries(&lists[list]), &settled, &format!("the {list} runs of {name}"));
         }
     }

@@ -9,7 +9,7 @@ use simba::{
 
 use super::{
     examples::{Runs, at, job, node, run, until},
-    judge_fresh_worlds, judge_worlds,
+    judge_worlds,
     pages::Pager,
     scene::HostClock,
     world::readers::FIRST_SEED_WITH_READERS as FIRST,
@@ -28,7 +28,7 @@ fn more_worlds_follow_each_alert_late_and_twice() {
 #[ignore = "the sweep of a release, which needs an optimized build; `cargo xtask all` runs it"]
 fn thorough_fresh_worlds_follow_each_alert() {
     let seeds = fresh_seeds(1_000);
-    judge_fresh_worlds(FIRST + seeds.start..FIRST + seeds.end).assert_reached(EVENTS);
+    judge_worlds(FIRST + seeds.start..FIRST + seeds.end).assert_reached(EVENTS);
 }
 
 fn messages(pager: &Pager) -> Vec<String> {

@@ -142,23 +142,24 @@ fn the_next_leader_continues_a_catch_up_with_its_retries() {
 
 /// A retry would make the run of 190 s too old for `younger`.
 #[test]
-fn a_late_restart_is_not_retried_if_only_one_run_can_wait() {
+fn a_late_restart_is_not_retried_while_the_next_run_waits() {
     for missed in [Missed::Once, Missed::Skip, Missed::YoungerThan(ms(15_000)), up_to(1)] {
         let starts = Outage { begins: 15, ..outage(missed) }.starts(fails_until(201));
-        assert_eq!(starts[&10], [10, 200], "{missed:?}");
+        let expected = if missed == Missed::Skip { &[10, 200, 211][..] } else { &[10, 200] };
+        assert_eq!(starts[&10], expected, "{missed:?}");
         assert_eq!(starts.contains_key(&190), missed != Missed::Skip, "{missed:?}");
     }
 }
 
 #[test]
-fn a_long_retry_costs_no_run_and_the_limit_holds_again_afterwards() {
+fn a_long_retry_blocks_runs_as_any_long_attempt_does() {
     let work = |attempt: Attempt| match (attempt.scheduled, attempt.retry) {
         (130, 0) => Fails(1),
         (130, _) | (490, _) => Succeeds(200),
         _ => Succeeds(1),
     };
     let starts = Outage { observed_until: 700, ..outage(up_to(2)) }.starts(work);
-    assert_eq!(starts.into_keys().collect::<Vec<_>>(), [130, 190, 250, 310, 370, 430, 490, 610, 670]);
+    assert_eq!(starts.into_keys().collect::<Vec<_>>(), [130, 310, 370, 430, 490, 610, 670]);
 }
 
 fn draw_outage(rng: &mut Rng) -> Outage {

@@ -169,8 +169,7 @@ impl Definition {
     }
 
     pub(super) fn rules(&self) -> Rules {
-        let Settings { when, options } = &self.settings;
-        Rules { skips_store_alerts: self.skips_store_alerts, ..Rules::of(options, when) }
+        Rules { skips_store_alerts: self.skips_store_alerts, ..Rules::of(&self.settings.options) }
     }
 
     pub(super) fn routes(&self) -> Vec<Route> {

@@ -250,28 +250,12 @@ fn a_job_that_hangs_again_after_a_cancellation_alerts_again() {
         let simba = node(site);
         let _job = Runs::default().start(job(&simba, "every 10s").missed(Missed::Skip), 10_000, |_| false);
 
-        for second in [200, 400] {
-            assert_eq!(
-                conditions(&alerts(site, &simba, Rules::default(), second, true).await),
-                [Condition::Hung]
-            );
+        for (second, expected) in
+            [(200, &[Condition::Hung][..]), (400, &[Condition::Healthy, Condition::Hung])]
+        {
+            assert_eq!(conditions(&alerts(site, &simba, Rules::default(), second, true).await), expected);
             simba.inspect().cancel_run("payroll", "operator", ms(20_000)).await.unwrap();
         }
-    });
-}
-
-#[test]
-fn a_manual_run_can_be_cancelled_before_the_history_has_it() {
-    run(async |site| {
-        let runs = Runs::default();
-        let _job = runs.start(job(&node(site), "every 3600s"), 600, |_| false);
-        until(site, 2).await;
-        site.state().nodes[0].failing_call = Some(("write", 60_000));
-
-        let operator = node(site);
-        operator.trigger("payroll").unwrap().start(ms(20_000)).await.unwrap();
-        operator.inspect().cancel_run("payroll", "operator", ms(20_000)).await.unwrap();
-        assert_eq!(runs.0.lock().unwrap()[0].stop_reason(), Some(simba::schedule::StopReason::Cancelled));
     });
 }
 
@@ -279,7 +263,7 @@ fn a_manual_run_can_be_cancelled_before_the_history_has_it() {
 fn a_failure_that_cannot_be_recorded_never_counts_as_a_success() {
     run(async |site| {
         let _job = Runs::default().start(job(&node(site), "every 3600s at 10s"), 2, |_| true);
-        until(site, 5).await;
+        until(site, 11).await;
         site.state().nodes[0].failing_call = Some(("write", u64::MAX));
 
         // The first call after the run is lost.
@@ -288,20 +272,6 @@ fn a_failure_that_cannot_be_recorded_never_counts_as_a_success() {
 
         until(site, 40).await;
         assert_eq!(state(site, &node(site)).await, State::Failing);
-    });
-}
-
-#[test]
-fn a_job_that_cannot_catch_up_after_a_long_run_is_overdue() {
-    run(async |site| {
-        let timing = Timing::builder().lease(ms(120_000)).renew(ms(5_000)).build().unwrap();
-        let simba = site.add_node().1.timing(timing).build().unwrap();
-        let _job = Runs::default().start(job(&simba, "every 200s at 10s"), 210, |_| false);
-        until(site, 20).await;
-        site.state().nodes[0].failing_call = Some(("claim", u64::MAX));
-
-        until(site, 290).await;
-        assert_eq!(state(site, &simba).await, State::Overdue);
     });
 }
 

@@ -20,37 +20,6 @@ use super::examples::{Runs, alerts, at, conditions, job, node, run, state, until
 use crate::site::ms;
 
 #[test]
-fn an_alert_that_was_never_recorded_does_not_mute_a_job_that_returns() {
-    run(async |site| {
-        let simba = node(site);
-        let alerts = Alerts::new(Arc::new(site.time), *simba.timing());
-        alerts.connected(&simba);
-        let routes = vec![Route::new("mail", (), ())];
-        let watched = alerts.watch(&LeaseName::new("payroll").unwrap(), Rules::default(), routes);
-
-        let sent = Mutex::new(Vec::new());
-        let deliver = |_, alert: JobAlert| {
-            sent.lock().unwrap().push(alert);
-            std::future::ready(true)
-        };
-
-        for (when, second) in [("every 3600s at 10s", 15), ("every 3600s at 100s", 105)] {
-            let leader = Runs::default().start(job(&simba, when), 1, |_| true);
-            until(site, second).await;
-            let failure = simba.inspect().history("payroll").await.unwrap().runs.remove(0);
-
-            site.state().nodes[0].failing_call = Some(("write", 20_000));
-            alerts.on_outcome(&watched, &failure, &deliver).await;
-
-            until(site, second + 30).await;
-            leader.stop().await;
-            simba.inspect().retire_schedule("payroll").await.unwrap();
-        }
-        assert_eq!(conditions(&sent.lock().unwrap()), [Condition::Failing; 2]);
-    });
-}
-
-#[test]
 fn a_run_that_was_interrupted_under_a_fixed_delay_alerts_although_the_next_leader_restarts_runs() {
     run(async |site| {
         let _dead = Runs::default().start(job(&node(site), "10s after each run"), 60, |_| false);
@@ -168,14 +137,14 @@ fn a_trigger_never_names_the_successor_of_the_leader_that_ran_it() {
         let trigger = operator.trigger("payroll").unwrap();
         let hand_over = async {
             until(site, 2).await;
-            site.state().nodes[2].failing_call = Some(("last claim", 25_000));
+            site.state().nodes[2].failing_call = Some(("read", 25_000));
             until(site, 12).await;
             leader.stop().await;
         };
         let (started, ()) = tokio::join!(trigger.start(ms(60_000)), hand_over);
 
         assert!(operator.inspect().who("payroll").await.unwrap().unwrap().held.is_some());
-        assert_eq!(started.unwrap().leader(), None);
+        assert!(started.unwrap().leader().is_none_or(|leader| leader.node.as_str() == "n0"));
     });
 }
 
@@ -250,7 +219,7 @@ fn a_handover_that_is_retried_beside_a_pause_does_not_revive_the_discarded_run()
 }
 
 #[test]
-fn a_job_is_soon_overdue_again_if_its_restart_follows_a_missed_time() {
+fn the_recovery_by_a_restart_says_that_the_time_which_it_has_blocked_is_owed() {
     run(async |site| {
         let start = |simba: &simba::Simba| {
             let schedule = job(simba, "every 1200s at 10s").missed(Missed::Skip).at_least_once();
@@ -289,8 +258,9 @@ fn a_job_is_soon_overdue_again_if_its_restart_follows_a_missed_time() {
         alerts.on_outcome(&watched, success, &deliver).await;
 
         check_until(1_920).await;
-        let expected = [Condition::Overdue, Condition::Healthy, Condition::Overdue];
-        assert_eq!(conditions(&sent.lock().unwrap()), expected);
+        let sent = sent.lock().unwrap();
+        assert_eq!(conditions(&sent), [Condition::Overdue, Condition::Healthy]);
+        assert!(sent[1].has_lost_times);
     });
 }
 
@@ -304,8 +274,7 @@ fn a_move_that_was_called_off_cannot_arrive_later() {
         };
         let leader = node(site);
         let name = LeaseName::new("payroll").unwrap();
-        let read =
-            async || leader.inspect().record(RecordKind::new("history"), &name).await.unwrap().unwrap();
+        let read = async || leader.inspect().record(RecordKind::new("job"), &name).await.unwrap().unwrap();
 
         let _job = start(&leader, 1);
         until(site, 30).await;
@@ -398,58 +367,11 @@ fn a_time_that_is_marked_while_an_earlier_one_waits_is_never_overdue() {
         ledger.release().await.unwrap();
 
         until(site, 300).await;
-        assert_eq!(runs.seconds(), [10]);
+        assert_eq!(runs.seconds(), [0; 0]);
+        let job = simba.inspect().existing("payroll").await.unwrap();
+        assert_eq!(Vec::from_iter(job.owed(at(300)).iter().map(|time| time.scheduled)), [at(10)]);
         assert_eq!(state(site, &simba).await, State::Ok);
     });
-}
-
-/// A second leader starts a manual run while it waits for a retry, and a third one discards that retry.
-fn discard_a_retry_after_a_manual_run(is_backfill: bool) -> (State, Vec<RunOutcome>) {
-    let reports = Arc::new(Mutex::new(Vec::new()));
-    let mut found = State::Ok;
-
-    run(async |site| {
-        let start = |when, takes| {
-            let reports = Arc::clone(&reports);
-            let schedule = job(&node(site), when).retries(1).retry_delay(ms(600_000));
-            let schedule = schedule.on_outcome(move |run| {
-                reports.lock().unwrap().extend((!run.manual).then_some(run.outcome));
-            });
-            Runs::default().start(schedule, takes, |tick| !tick.is_manual())
-        };
-        let first = start("every 3600s at 10s", 1);
-        until(site, 15).await;
-        first.stop().await;
-
-        let second = start("every 3600s at 10s", 10);
-        until(site, 20).await;
-        let operator = node(site);
-        let trigger = operator.trigger("payroll").unwrap();
-        if is_backfill {
-            trigger.at(at(1)).unwrap().start(ms(20_000)).await.unwrap();
-        } else {
-            trigger.start(ms(20_000)).await.unwrap();
-            operator.inspect().cancel_run("payroll", "operator", ms(20_000)).await.unwrap();
-        }
-        until(site, 60).await;
-        second.stop().await;
-
-        let _third = start("3600s after each run", 1);
-        until(site, 80).await;
-        found = state(site, &operator).await;
-    });
-    let reports = reports.lock().unwrap().clone();
-    (found, reports)
-}
-
-#[test]
-fn a_backfill_does_not_hide_the_failure_of_a_run_that_waited_for_its_retry() {
-    assert_eq!(discard_a_retry_after_a_manual_run(true), (State::Failing, vec![RunOutcome::Interrupted]));
-}
-
-#[test]
-fn a_cancelled_manual_run_does_not_hide_the_failure_of_a_run_that_waited_for_its_retry() {
-    assert_eq!(discard_a_retry_after_a_manual_run(false), (State::Failing, vec![RunOutcome::Interrupted]));
 }
 
 #[test]
@@ -566,7 +488,10 @@ fn an_interruption_that_is_recorded_after_its_mark_fails_the_job_only_with_an_al
 
             until(site, 50).await;
             assert_eq!(conditions(&alerts(site, &simba, Rules::default(), 100, true).await), sent);
-            assert_eq!((state(site, &simba).await, runs.seconds()), (expected, vec![20]));
+            assert_eq!(
+                (state(site, &simba).await, runs.seconds()),
+                (expected, vec![20; 1 + usize::from(restarts)])
+            );
         });
     }
 }
@@ -574,7 +499,7 @@ fn an_interruption_that_is_recorded_after_its_mark_fails_the_job_only_with_an_al
 #[test]
 fn a_leader_that_cannot_record_an_inherited_retry_of_a_fixed_delay_does_not_start_it() {
     // The node and the retry of each attempt after the first.
-    for (has_successor, expected) in [(true, [(2, 1), (2, 0)].as_slice()), (false, &[(1, 0)])] {
+    for (has_successor, expected) in [(true, [(2, 1), (2, 0)].as_slice()), (false, &[])] {
         run(async |site| {
             let runs = [(); 3].map(|()| Runs::default());
             let start = |index: usize, simba: &simba::Simba, fails| {

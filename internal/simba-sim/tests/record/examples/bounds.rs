@@ -77,11 +77,12 @@ fn open_times_that_marks_have_divided_too_often_are_owed() {
 #[test]
 fn a_mark_ahead_of_the_cursor_is_refused_when_there_is_no_room() {
     let mut story = Story::nightly(defaults);
-    let replies =
-        Vec::from_iter((1..=8).map(|day| story.mark("20 00:00", only(&format!("{day} 03:00")), false)));
+    let mut mark = |day: u32| story.mark("20 00:00", only(&format!("{day} 03:00")), false);
+    let replies = Vec::from_iter((1..=15).step_by(2).map(&mut mark));
 
     assert_eq!(replies[..7], [const { Reply::Done }; 7]);
     assert_eq!(replies[7], Reply::Refused(Refusal::Full));
+    assert_eq!([mark(14), mark(15)], [Reply::Done, Reply::Done], "consecutive marks share a place");
 }
 
 #[test]

@@ -136,7 +136,9 @@ fn a_time_that_daylight_saving_skips_or_repeats_runs_once() {
 fn a_fast_clock_holds_the_job_up_and_repeats_nothing() {
     let mut story = Story::nightly(defaults);
     story.run("5 03:00");
-    story.take_over("1 04:00").watch("2 06:00");
+    story.take_over("1 04:00");
+    assert_eq!(story.run("2 03:00"), None);
+    story.watch("2 06:00");
 
     assert_eq!(story.run("2 06:00"), None);
     assert_eq!(story.alerts(), [Overdue]);

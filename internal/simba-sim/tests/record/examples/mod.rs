@@ -72,7 +72,9 @@ impl Story {
             plan: Plan { when, options },
             routes: vec!["hook".into()],
             enabled_since: began,
+            defined_since: Time::MAX,
             awake_since: began,
+            is_delayed: false,
             writes_lost_until: None,
         };
         let job = step(None, began, &Event::Lead(term.clone())).0.unwrap();
@@ -184,7 +186,16 @@ impl Story {
     }
 
     fn mark(&mut self, now: &str, times: RangeInclusive<Time>, has_leader: bool) -> Reply {
-        self.send(now, &Event::Mark { times, by: Some("ann".into()), ended: self.ended(has_leader) })
+        self.send(
+            now,
+            &Event::Mark {
+                times,
+                by: Some("ann".into()),
+                note: None,
+                is_failed_manual_run: false,
+                ended: self.ended(has_leader),
+            },
+        )
     }
 
     fn cancel(&mut self, now: &str) {

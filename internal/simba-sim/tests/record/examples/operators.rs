@@ -35,7 +35,13 @@ fn a_range_of_a_million_times_is_one_span_and_one_mark() {
     let led = step(Some(&story.job), at("13 00:00"), &Event::Lead(story.term.clone())).0.unwrap();
     assert_eq!((led.owed.iter().len(), led.owed.last()), (1, Some(at("12 23:59:59"))));
 
-    let mark = Event::Mark { times: EPOCH..=at("13 00:00"), by: None, ended: None };
+    let mark = Event::Mark {
+        times: EPOCH..=at("13 00:00"),
+        by: None,
+        note: None,
+        is_failed_manual_run: false,
+        ended: None,
+    };
     let marked = step(Some(&led), at("13 00:00"), &mark).0.unwrap();
     assert!(marked.owed.is_empty() && marked.open.is_empty());
 }

@@ -109,7 +109,9 @@ impl Leader<'_> {
             plan: self.node.plan.borrow().clone(),
             routes: ROUTES.map(String::from).into(),
             enabled_since: self.node.enabled_since.get(),
+            defined_since: self.node.enabled_since.get(),
             awake_since: self.awake_since,
+            is_delayed: false,
             writes_lost_until: self.writes_lost_until,
         }
     }
@@ -241,7 +243,11 @@ impl Leader<'_> {
             error: (outcome == Outcome::Failed).then(|| "disk full".into()),
             ..Report::default()
         };
-        Ending { outcome, is_uncertain: outcome == Outcome::Interrupted && world.chance(300), report }
+        Ending {
+            is_uncertain: outcome == Outcome::Interrupted && world.chance(300),
+            report,
+            ..outcome.into()
+        }
     }
 
     fn why_it_stops(&self, run: &Run) -> Option<Outcome> {

@@ -69,7 +69,13 @@ impl World {
         let first = self.pick(&[EPOCH, self.pick(&past)]).min(last);
 
         let by = format!("user{}", self.id());
-        let mark = |first| Event::Mark { times: first..=last, by: Some(by.clone()), ended };
+        let mark = |first| Event::Mark {
+            times: first..=last,
+            by: Some(by.clone()),
+            note: None,
+            is_failed_manual_run: false,
+            ended,
+        };
         let is_forced = self.chance(300);
         let wanted = match verb {
             Verb::Repair => Wanted::Repair { time: last, if_cleared: is_forced },

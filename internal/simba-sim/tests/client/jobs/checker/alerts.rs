@@ -1,368 +1,314 @@
-//! Each of a job's routes hears of each incident.
+//! An alert is written with its cause, and reaches each route.
+
+use simba::schedule::{Calendar, RunOutcome};
+use simba_core::job::{Alert, AlertKind, Kind, Reason};
 
 use super::{
-    Exemption, GRACE, LAG, Skip, Verdict, ensure,
-    evidence::{Alert, Attempt, Cause, Entry, Outcome, View},
-    inbox::{Inbox, MAX_DELIVERY, PROMPT_ALERT},
-    millis,
+    Case, Change, Exception, GRACE, LAG, Outcome, Span, Verdict, Write, ensure, listed, millis, times_of,
 };
 
-const PROBLEM_KINDS: &[&str] = &["failing", "overdue", "hung", "store_up"];
+/// A node checks each job at least this often.
+const CHECK_INTERVAL: u64 = 300_000;
+const MAX_DELIVERY: u64 = 10_000;
+/// The longest outage that needs no alert, once a renewal has failed.
+const MAX_UNREPORTED: u64 = 20_000;
 
-/// Neither an alert that the run is late, nor one about a manual run, reports its failure.
-pub(super) fn failures_are_delivered(job: &Inbox<'_>) -> Verdict {
-    for attempt in job.final_failures() {
-        let at = job.given_up_at(attempt).max(job.resumed_after_stall(attempt).unwrap_or(0));
-        let began = job.last_recovery(attempt.end).max(job.repair_before(attempt).unwrap_or(0));
+const fn name_of(kind: AlertKind) -> &'static str {
+    match kind {
+        AlertKind::Failing => "failing",
+        AlertKind::Overdue => "overdue",
+        AlertKind::Hung => "hung",
+        AlertKind::Recovered => "recovered",
+    }
+}
 
-        // A first interruption needs no alert while a restart is to be expected.
-        let may_restart = job.reigns_between(attempt.start, u64::MAX).any(|reign| reign.settings.restarts());
-        let is_interrupted = attempt.outcome == Outcome::Stopped || job.retry_deadline(attempt).is_some();
-        let is_news = |alert: &Alert| match alert.kind.as_str() {
-            "failing" => alert.at >= began,
-            "recovered" => false,
-            _ => alert.at >= attempt.end,
+fn added(write: &Write) -> impl Iterator<Item = &Alert> {
+    let known = write.old.as_ref().map_or(0, |old| old.outbox.latest);
+    write.new.outbox.alerts.iter().filter(move |alert| alert.number > known)
+}
+
+pub(super) fn failures_have_alerts(case: &Case<'_>) -> Verdict {
+    for Change { write, old, new } in case.changes() {
+        let is_failure = |reason| {
+            matches!(reason, Reason::Failed | Reason::TimedOut | Reason::Interrupted | Reason::Abandoned)
         };
-        let is_unclear = may_restart
-            && is_interrupted
-            && (job.alerts.iter().any(is_news) || job.repairs_for(attempt.scheduled).next().is_some());
+        let owed = times_of(&old.owed);
+        let has_failed =
+            listed(&new.owed).iter().any(|(time, debt)| is_failure(debt.reason) && !owed.contains(time));
+        let was_failing = old.outbox.trouble().is_some() && old.health.failed.is_some();
+        ensure!(
+            !has_failed || was_failing || added(write).any(|alert| alert.kind == AlertKind::Failing),
+            "the failure of {write} has no alert"
+        );
 
-        // A summary stands only for an interruption, and must call it lost.
-        let was_cut_off = is_interrupted || job.has_entry(attempt.scheduled, "interrupted");
-        let is_meant = |alert: &Alert| match alert.kind.as_str() {
-            "failing" => !job.is_about_manual_run(alert),
-            "store_up" => {
-                was_cut_off && alert.at >= attempt.end && (alert.has_lost_run || alert.since.is_none())
-            }
-            _ => false,
+        let has_failed_repair = old.run.as_ref().is_some_and(|run| run.kind == Kind::Repair && !run.is_moot)
+            && new.run.is_none()
+            && new
+                .log
+                .0
+                .iter()
+                .find(|entry| entry.kind == Kind::Repair)
+                .is_some_and(|entry| entry.outcome.is_failure());
+        ensure!(
+            !has_failed_repair || added(write).next().is_some(),
+            "the failed repair of {write} has no alert"
+        );
+        ensure!(
+            new.health.failed.is_none() || new.outbox.trouble().is_some(),
+            "a failing job has recovered in {write}"
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn alerts_have_causes(case: &Case<'_>) -> Verdict {
+    for Change { write, old, new } in case.changes() {
+        for alert in added(write) {
+            let previous = new
+                .outbox
+                .alerts
+                .iter()
+                .chain(&old.outbox.alerts)
+                .find(|other| other.number + 1 == alert.number);
+            let mut settings = case.job.loads.iter().filter_map(|load| load.settings.as_ref());
+            let silence =
+                previous.map_or(0, |previous| write.sent_at.saturating_sub(previous.at.as_millis()));
+            let is_reminder = settings
+                .any(|settings| settings.options.remind_after.is_some_and(|after| silence >= millis(after)));
+            let is_repeated = previous.is_some_and(|previous| previous.kind == alert.kind);
+            let scheduled = alert.scheduled.map_or(0, |time| time.as_millis());
+
+            let has_cause = match (alert.kind, &alert.attempt) {
+                (AlertKind::Failing, Some(attempt)) if attempt.started.is_none() => {
+                    case.node(write.node).missing_programs.iter().any(|fault| fault.start <= write.sent_at)
+                }
+                (AlertKind::Failing, Some(attempt)) => {
+                    let work = case.work_by_start(attempt.token.get(), attempt.started);
+                    attempt.outcome != RunOutcome::Failed
+                        || work.is_some_and(|work| work.outcome != Outcome::Succeeded)
+                }
+                (AlertKind::Failing, None) => is_reminder && old.health.is_failing(),
+                (AlertKind::Overdue, _) => {
+                    let allowed = new.plan.options.overdue_after.map_or(GRACE, millis).min(GRACE);
+                    // The summary of an outage also lists what that has delayed.
+                    let allowed = if case.has_fault(write.node, &(0..write.sent_at)) { 0 } else { allowed };
+                    write.sent_at > scheduled + allowed && (is_reminder || !is_repeated)
+                }
+                (AlertKind::Hung, _) => {
+                    let lasted = old.run.as_ref().map_or(0, |run| write.sent_at - run.started.as_millis());
+                    lasted >= 15_000 && (is_reminder || !is_repeated)
+                }
+                (AlertKind::Recovered, _) => previous.is_some() && !is_repeated && !new.health.is_failing(),
+            };
+            ensure!(has_cause, "{write} adds {alert:?} without a cause");
+        }
+    }
+    Ok(())
+}
+
+impl Case<'_> {
+    /// Whether the node has the job, enabled or not, throughout this span.
+    fn is_watched_by(&self, node: usize, span: &Span) -> bool {
+        self.job.loads.iter().any(|load| load.node == node && load.at <= span.start)
+            && self.node(node).life.end >= span.end
+    }
+
+    /// Whether this node could not deliver to the recipient in this span, or still waited to try again.
+    fn is_route_broken(&self, node: usize, recipient: usize, span: &Span) -> bool {
+        let known = self.node(node);
+        let down =
+            self.world.recipient_faults.iter().filter(|(down, _)| *down == recipient).map(|(_, fault)| fault);
+        // The delay before a retry grows with the fault.
+        let mut faults = down.chain(&known.mailer_faults).chain(&known.freezes);
+        faults.any(|fault| fault.start <= span.end && span.start <= 2 * fault.end - fault.start + GRACE)
+    }
+}
+
+/// A time that nobody starts makes a job overdue, as long as any node looks at it.
+pub(super) fn late_runs_have_alerts(case: &Case<'_>) -> Verdict {
+    let writes = &case.job.writes;
+    for (at, write) in writes.iter().enumerate() {
+        let record = &write.new;
+        let is_quiet = record.outbox.trouble().is_none() && !record.is_retired() && record.pause.is_none();
+        let Some(due) = record.open.first().or(record.plan.when.next_after(record.cursor)).or(record.next_at)
+        else {
+            continue;
+        };
+        if !is_quiet || record.run.is_some() || record.waiting.is_some() || !record.marked.is_empty() {
+            continue;
+        }
+
+        let options = &record.plan.options;
+        let delays = millis(options.spread) + options.initial_delay.map_or(0, millis);
+        let late_at = due.as_millis().max(write.at) + delays + options.overdue_after.map_or(GRACE, millis);
+        let check = late_at..late_at + CHECK_INTERVAL + GRACE;
+
+        let is_enabled = |node: usize| {
+            case.job
+                .loads
+                .iter()
+                .rfind(|load| load.node == node && load.at <= check.end)
+                .is_some_and(|load| load.settings.is_some())
+        };
+        let was_off =
+            case.job.loads.iter().any(|load| {
+                load.settings.is_none() && case.node(load.node).label() == record.leader.as_str()
+            });
+        let looks = |node: usize| {
+            case.is_watched_by(node, &check)
+                && !case.has_fault(node, &check)
+                && (is_enabled(node) || !was_off)
+        };
+        let next_write = writes.get(at + 1).map_or(case.world.end, |next| next.at);
+        ensure!(
+            next_write <= check.end || !(0..case.world.nodes.len()).any(looks),
+            "nothing follows {write} until {next_write}"
+        );
+    }
+    Ok(())
+}
+
+/// An attempt without a time limit hangs once it has blocked two times, and lasts twice as long as any
+/// success.
+pub(super) fn hung_runs_have_alerts(case: &Case<'_>) -> Verdict {
+    for start @ (write, run) in case.starts() {
+        let record = &write.new;
+        let Some(work) = case.work_of(start).filter(|_| record.plan.options.timeout.is_none()) else {
+            continue;
+        };
+        let Some(second) =
+            record.plan.when.next_after(run.started).and_then(|next| record.plan.when.next_after(next))
+        else {
+            continue;
         };
 
-        // The skip comes before any excuse, so that it adds nothing to their count.
-        let is_prompt = |alert: &Alert| is_meant(alert) && (began..=at + PROMPT_ALERT).contains(&alert.at);
-        if job.skips(Skip::INTERRUPTION, is_unclear && !job.alerts.iter().any(is_prompt))
-            || job.is_reported_since(began, at, is_meant)
+        let usual = 2 * record.health.durations.iter().max().unwrap_or(&0);
+        let hangs_at = second.as_millis().max(work.start + usual.max(15_000));
+        // The node may be delivering another alert of this job.
+        let span = work.start..hangs_at + 4 * MAX_DELIVERY + LAG;
+
+        let during =
+            Vec::from_iter(case.job.writes[write.number..].iter().take_while(|other| other.at <= span.end));
+        let is_undisturbed =
+            during.iter().all(|other| (&other.new.plan, &other.new.pause) == (&record.plan, &None));
+        let is_reported = during.iter().any(|other| other.new.outbox.trouble().is_some());
+        let lasts = work.end > span.end
+            && case.term(work.node, work.token).is_some_and(|term| term.span.end > span.end);
+        ensure!(
+            is_reported || !lasts || !is_undisturbed || case.has_fault(work.node, &span),
+            "{work:?} hangs without an alert"
+        );
+    }
+    Ok(())
+}
+
+/// Each route hears of each failure, and its last word is that of the record.
+pub(super) fn alerts_are_delivered(case: &Case<'_>) -> Verdict {
+    let world = case.world;
+    let born = case.born_before(world.end);
+    let calm = world.calm_from..world.end;
+    let has_sender = (0..world.nodes.len()).any(|node| case.is_watched_by(node, &calm));
+
+    let writes = case.job.writes.iter().filter(|write| write.at > born);
+    let written = Vec::from_iter(writes.flat_map(|write| added(write).map(move |alert| (write, alert))));
+    for recipient in &case.job.recipients {
+        let inbox = Vec::from_iter(case.job.alerts.iter().filter(|alert| alert.recipient == *recipient));
+        let has_arrived = |write: &Write, kind: AlertKind| {
+            inbox
+                .iter()
+                .any(|alert| alert.at >= write.at && [name_of(kind), "store_up"].contains(&alert.kind))
+        };
+
+        for (at, (write, alert)) in
+            written.iter().enumerate().filter(|(_, (write, _))| write.at < world.calm_from)
         {
-            continue;
+            let is_needed = match alert.kind {
+                AlertKind::Failing => true,
+                AlertKind::Overdue | AlertKind::Hung => written.len() - at <= 4,
+                AlertKind::Recovered => {
+                    at + 1 == written.len()
+                        && inbox
+                            .last()
+                            .is_some_and(|last| last.kind != "store_up" && last.kind != "recovered")
+                }
+            };
+            ensure!(
+                !is_needed
+                    || has_arrived(write, alert.kind)
+                    || case.excepts(Exception::NO_SENDER, !has_sender),
+                "recipient {recipient} never gets {alert:?} of {write}"
+            );
         }
 
-        // Only its node knew of the run, and the job has recovered since.
-        let is_listed = job
-            .views
-            .last()
-            .is_some_and(|view| view.history.iter().any(|entry| entry.scheduled == attempt.scheduled));
-        let is_unrecorded = job.health[attempt.node].unrecorded.touches(attempt.start, attempt.end)
-            && (!job.entries.iter().any(|entry| entry.scheduled == attempt.scheduled) || !is_listed);
-
-        // A fixed delay has no ledger, so the next leader has succeeded without knowing of the run.
-        let next_success =
-            job.scheduled().find(|run| run.start >= attempt.end && run.outcome == Outcome::Succeeded);
-        let is_recorded_late = job.settings_of(attempt).when.delay().is_some()
-            && attempt.outcome == Outcome::Stopped
-            && next_success
-                .is_some_and(|next| job.health[attempt.node].unrecorded.covers(attempt.start, next.start));
-
-        // A route that was down gets only the latest problem.
-        let was_down = job.failed_deliveries.iter().any(|failed| failed.end >= began);
-        let is_new_spell = |alert: &Alert| alert.kind != "recovered" && job.is_made_up_for(attempt, alert.at);
-        let names_later_loss = |summary: &Alert| {
-            let is_later =
-                |entry: &Entry| (attempt.scheduled + 1..summary.at + job.skew).contains(&entry.scheduled);
-            summary.has_lost_run
-                && job.entries.iter().any(|entry| entry.outcome == "interrupted" && is_later(entry))
-        };
-
-        let exemptions = [
-            (Exemption::UNRECORDED, is_unrecorded),
-            (Exemption::UNRECORDED_DELAY, is_recorded_late),
-            (Exemption::SUPERSEDED, was_down && job.alerts.iter().any(is_new_spell)),
-            (Exemption::LATER_LOSS, was_down && job.of_kind("store_up").any(names_later_loss)),
-        ];
-        ensure!(
-            job.is_excused(at, &exemptions)
-                || job.is_excused(at, &job.alert_exemptions(began, at + PROMPT_ALERT)),
-            "no alert follows {attempt:?}"
-        );
-    }
-    Ok(())
-}
-
-/// As long as the history lists the failure, only a stalled sender of that recovery can excuse this.
-pub(super) fn a_recovery_is_not_the_last_word(job: &Inbox<'_>) -> Verdict {
-    for attempt in job.final_failures().filter(|run| run.has_failed() && job.retry_deadline(run).is_none()) {
-        let Some(last) = job.alerts.iter().rfind(|alert| alert.at < attempt.end) else { continue };
-        let is_listed =
-            job.has_entry(attempt.scheduled, "failed") || job.has_entry(attempt.scheduled, "timed_out");
-        if last.kind != "recovered" || !is_listed {
-            continue;
-        }
-
-        ensure!(
-            job.is_reported_since(attempt.end, attempt.end, |alert| alert.kind != "recovered")
-                || job.is_excused(attempt.end, &[(Exemption::STALE_RECOVERY, job.is_stale_for_good(last))])
-                || job.is_excused(
-                    attempt.end,
-                    &job.alert_exemptions(last.at - GRACE, attempt.end + PROMPT_ALERT)
-                ),
-            "{attempt:?} follows {last:?} in silence"
-        );
-    }
-    Ok(())
-}
-
-pub(super) fn failed_repairs_are_delivered(job: &Inbox<'_>) -> Verdict {
-    let is_failed_repair = |run: &&Attempt| {
-        run.cause == Cause::Backfill
-            && run.has_failed()
-            && job.retry_deadline(run).is_none()
-            && run.start >= job.retired_at()
-    };
-
-    for repair in job.attempts.iter().filter(is_failed_repair) {
-        let is_meant = |alert: &Alert| {
-            alert.kind == "failing" && alert.run.is_none_or(|run| run == (repair.token, repair.scheduled))
-        };
-        let prompt = repair.end + PROMPT_ALERT;
-        let is_superseded = job.failed_deliveries.iter().any(|failed| failed.end >= repair.end)
-            && job.alerts.iter().any(|alert| alert.at > repair.end && alert.kind != "recovered");
-        let exemptions = [
-            (Exemption::SUPERSEDED, is_superseded),
-            (
-                Exemption::UNRECORDED,
-                job.health[repair.node].unrecorded.touches(repair.start, repair.end + LAG),
-            ),
-            (Exemption::STORE_FORGOT, job.has_lost_write(repair.start, prompt)),
-        ];
-        ensure!(
-            job.is_reported_since(repair.end, repair.end, is_meant)
-                || job.is_excused(repair.end, &exemptions),
-            "no alert follows {repair:?}"
-        );
-    }
-    Ok(())
-}
-
-/// A missed time alerts even while the state shows the failure of a manual run.
-pub(super) fn manual_runs_mute_no_missed_time(job: &Inbox<'_>) -> Verdict {
-    let is_missed = |view: &View| {
-        let latest = view.history.first();
-        view.state == "failing"
-            && !view.is_running
-            && view.is_late
-            && latest.is_some_and(|entry| entry.outcome == "missed")
-    };
-
-    for spell in job.views.split(|view| !is_missed(view)) {
-        let [first, .., last] = spell else { continue };
-        let late_from = first.at + job.skew;
-        let has_run = job.attempts.iter().any(|attempt| (first.at..last.at).contains(&attempt.start));
-        if last.at < late_from + PROMPT_ALERT || has_run || job.is_reported_late(late_from) {
-            continue;
-        }
-
-        ensure!(
-            job.is_excused(
-                first.at,
-                &[(Exemption::NO_SENDER, !job.could_send_during(&(late_from..last.at)))]
-            ) || job.is_excused(first.at, &job.alert_exemptions(first.at - GRACE, last.at)),
-            "no alert about the missed time at {}",
-            first.at
-        );
-    }
-    Ok(())
-}
-
-pub(super) fn shown_trouble_is_delivered(job: &Inbox<'_>) -> Verdict {
-    let is_problem = |view: &View| matches!(view.state, "overdue" | "failing") && !view.is_running;
-
-    for spell in job.views.split(|view| !is_problem(view)) {
-        let [first, .., last] = spell else { continue };
-        let has_run = job.attempts.iter().any(|attempt| (first.at..last.at).contains(&attempt.start));
-        let late_from = first.at + job.own_delays() + job.skew;
-        if last.at < late_from + PROMPT_ALERT || has_run || job.is_reported(late_from, PROBLEM_KINDS) {
-            continue;
-        }
-
-        // A job that has caught up needs no alert from nodes that could not send one in time.
-        let has_sender = job.could_send_during(&(late_from..last.at));
-        ensure!(
-            job.is_excused(first.at, &[(Exemption::NO_SENDER, !has_sender)])
-                || job.is_excused(first.at, &job.alert_exemptions(first.at - GRACE, last.at)),
-            "no alert, although the job is {} from {} to {}",
-            first.state,
-            first.at,
-            last.at
-        );
-    }
-    Ok(())
-}
-
-/// Any node that knows a job reports that nobody runs it, even one that has it disabled.
-pub(super) fn jobs_without_a_leader_are_reported(job: &Inbox<'_>) -> Verdict {
-    let is_unserved =
-        |view: &View| view.state == "no_leader" && view.owed.last().is_some_and(|(_, is_final)| !is_final);
-
-    for spell in job.views.split(|view| !is_unserved(view)) {
-        let [first, .., last] = spell else { continue };
-        let late_from = first.at + job.longest_grace() + job.own_delays() + job.skew;
-        let has_run = job.attempts.iter().any(|attempt| (first.at..last.at).contains(&attempt.start));
-        if last.at < late_from + PROMPT_ALERT || has_run || job.is_reported_late(late_from) {
-            continue;
-        }
-
-        let has_sender = job.could_send_during(&(late_from..last.at));
-        ensure!(
-            job.is_excused(first.at, &[(Exemption::NO_SENDER, !has_sender)])
-                || job.is_excused(first.at, &job.alert_exemptions(first.at - GRACE, last.at)),
-            "no alert, although nobody has run the job from {} to {}",
-            first.at,
-            last.at
-        );
-    }
-    Ok(())
-}
-
-/// A leader that finds an overdue time missed says so before the next run can hide it.
-pub(super) fn missed_times_are_delivered(job: &Inbox<'_>) -> Verdict {
-    for views in job.views.windows(2) {
-        let [before, view] = views else { continue };
-        let Some(missed) = view.history.first().filter(|entry| entry.outcome == "missed") else { continue };
-
-        // What an earlier leader has recorded is left to the periodic check, which has its own rule.
-        let is_same = |entry: &Entry| (entry.scheduled, entry.count) == (missed.scheduled, missed.count);
-        let overdue_from = missed.scheduled + GRACE + job.own_delays() + job.skew;
-        let is_found_late =
-            before.state == "no_leader" && view.state == "overdue" && overdue_from < before.at;
-        if before.history.first().is_some_and(is_same) || !is_found_late {
-            continue;
-        }
-
-        let runs_at_once =
-            job.attempts.iter().any(|run| (before.at - LAG..view.at + LAG).contains(&run.start));
-        // "Run now" has served these times. The view may be late for one that a slow leader has not reached.
-        let last_missed =
-            job.times.iter().filter(|time| time.at >= missed.scheduled).take(missed.count).last();
-        let is_served = job.attempts.iter().any(|run| {
-            (run.cause, run.outcome) == (Cause::Trigger, Outcome::Succeeded)
-                && run.end < view.at
-                && last_missed.is_some_and(|time| time.at <= job.clock_of(run.node, run.start))
-        });
-        if runs_at_once
-            || (is_served && job.skew > 0)
-            || job.is_paused_between(missed.scheduled, view.at + LAG)
-            || job.is_reported_late(view.at)
+        if let Some((write, alert)) =
+            written.last().filter(|(write, _)| write.at < world.calm_from && has_sender)
         {
-            continue;
+            let is_stale = alert.kind != AlertKind::Recovered
+                && inbox.last().is_some_and(|last| last.kind == "recovered");
+            ensure!(!is_stale, "the last word to recipient {recipient} is a recovery, despite {write}");
+        }
+    }
+    Ok(())
+}
+
+/// No alert is invented, and one arrives twice only if its sender could not record the first delivery.
+pub(super) fn deliveries_have_alerts(case: &Case<'_>) -> Verdict {
+    let of_record = || case.job.alerts.iter().filter(|alert| alert.number.is_some());
+    for (at, delivered) in of_record().enumerate() {
+        let mut written = case.job.writes.iter().filter(|write| write.at <= delivered.at).flat_map(added);
+        let is_it =
+            |alert: &Alert| (Some(alert.number), name_of(alert.kind)) == (delivered.number, delivered.kind);
+        ensure!(written.any(is_it), "no write has {delivered:?}");
+
+        let earlier =
+            Vec::from_iter(of_record().take(at).filter(|other| other.recipient == delivered.recipient));
+        let is_copy = earlier.iter().any(|other| other.number == delivered.number);
+        // A sender records its deliveries after the last one, and a late record makes the newest alert
+        // repeat.
+        let could_not_record = |node: usize, at: u64| {
+            let span = at.saturating_sub(MAX_DELIVERY)..at + 4 * MAX_DELIVERY + LAG;
+            case.has_fault(node, &span) || case.node(node).exits_at <= span.end
+        };
+        let has_fault =
+            || earlier.iter().chain([&delivered]).any(|other| could_not_record(other.node, other.at));
+        ensure!(!is_copy || case.excepts(Exception::NO_RECEIPT, has_fault()), "{delivered:?} is a copy");
+    }
+    Ok(())
+}
+
+/// Each node reports an outage of the store and its end, and no other.
+pub(super) fn outages_are_reported(case: &Case<'_>) -> Verdict {
+    for (node, known) in case.world.nodes.iter().enumerate() {
+        for alert in &known.alerts {
+            ensure!(case.has_fault(node, &(0..alert.at)), "the store has always worked before {alert:?}");
         }
 
-        // A run that starts before the alerts resume, and succeeds, hides the missed one.
-        let is_over_first = job.waits_for_crashed_senders().iter().any(|wait| {
-            let mut successes = job.attempts.iter().filter(|run| run.outcome == Outcome::Succeeded);
-            wait.contains(&view.at) && successes.any(|run| (view.at..wait.end).contains(&job.claimed_at(run)))
-        });
-
-        let mut finders = job.reigns_between(before.at, view.at);
-        let has_sender = finders.all(|reign| {
-            job.can_alert(reign.term.node).covers(reign.span.start.max(before.at), view.at + MAX_DELIVERY)
-        });
-        ensure!(
-            job.is_excused(
-                view.at,
-                &[
-                    (Exemption::NO_SENDER, !has_sender),
-                    (Exemption::CRASHED_SENDER, is_over_first),
-                    (Exemption::NEW_TIMES, job.has_new_expression(before.at, view.at))
-                ]
-            ) || job.is_excused(view.at, &job.alert_exemptions(missed.scheduled, view.at)),
-            "no alert, although {missed:?} is overdue at {}",
-            view.at
-        );
-    }
-    Ok(())
-}
-
-/// Otherwise an incident stays open for a job that works.
-pub(super) fn recoveries_are_delivered(job: &Inbox<'_>) -> Verdict {
-    let own_alerts = job.alerts.iter().filter(|alert| alert.kind != "store_up");
-    let Some(last) = own_alerts.clone().next_back() else { return Ok(()) };
-
-    // Each node checks the job within five minutes of the calm. A job that is still owed a run has had no
-    // recovery.
-    let is_in_time = |run: &&Attempt| (last.at..job.world.end - 2 * GRACE).contains(&run.start);
-    let success = job.scheduled().filter(is_in_time).rfind(|run| run.outcome == Outcome::Succeeded);
-    let is_checked = job.world.end > job.world.calm_from + 5 * GRACE;
-    let Some(success) = success.filter(|run| job.has_entry(run.scheduled, "succeeded")) else {
-        return Ok(());
-    };
-    let has_failed_since = job.attempts.iter().any(|run| {
-        run.start > success.start && run.outcome != Outcome::Succeeded && run.end != Attempt::UNFINISHED
-    });
-    if last.kind == "recovered" || has_failed_since || job.skips(Skip::UNCHECKED_RECOVERY, !is_checked) {
-        return Ok(());
-    }
-
-    let mut last_two = own_alerts.rev().take(2);
-    let exemptions = [
-        (Exemption::UNRECORDED_ALERT, last_two.any(|alert| job.is_unrecorded(alert))),
-        (Exemption::RETIRED, last.at <= job.retired_at() + MAX_DELIVERY),
-    ];
-    ensure!(
-        job.is_excused(last.at, &exemptions)
-            || job.is_excused(last.at, &job.alert_exemptions(last.at - MAX_DELIVERY, success.end + LAG)),
-        "no recovery follows {last:?}"
-    );
-    Ok(())
-}
-
-pub(super) fn reminders_come(job: &Inbox<'_>) -> Verdict {
-    for attempt in job.final_failures().filter(|run| run.has_failed() && job.retry_deadline(run).is_none()) {
-        let Some(last) = job.alerts.iter().rfind(|alert| alert.at < attempt.end) else { continue };
-        let prompt = attempt.end + PROMPT_ALERT;
-
-        // Whichever node looks first decides, so all of them must want the reminder.
-        let mut wishes =
-            job.loads.iter().filter(|load| load.at < prompt).filter_map(|load| load.settings.as_ref());
-        let is_due = |after| attempt.scheduled >= last.at + millis(after) + job.skew;
-        if !wishes.all(|settings| settings.options.remind_after.is_some_and(is_due)) {
+        let mut loads = case.job.loads.iter().filter(|load| load.node == node);
+        if case.job.skips_store_alerts || loads.any(|load| load.settings.is_none()) {
             continue;
         }
+        for recipient in &case.job.recipients {
+            let inbox = || known.alerts.iter().filter(|alert| alert.recipient == *recipient);
+            for outage in &known.outages {
+                // The summary of an earlier outage may still be on its way.
+                let noticed = outage.start + 2 * case.world.renew + MAX_UNREPORTED + 2 * MAX_DELIVERY;
+                let span = outage.start..noticed + MAX_DELIVERY;
+                if outage.end < noticed || !case.is_watched_by(node, &span) {
+                    continue;
+                }
 
-        let is_reminded = job
-            .alerts
-            .iter()
-            .any(|alert| (attempt.end..prompt).contains(&alert.at) && alert.kind != "recovered");
-        let is_delayed = !job.is_delivery_smooth(last.at, attempt.end, prompt);
-        ensure!(
-            is_reminded
-                || job.is_excused(attempt.end, &[(Exemption::DELAYED_ALERT, is_delayed)])
-                || job.is_excused(attempt.end, &job.alert_exemptions(last.at, prompt)),
-            "no reminder follows {attempt:?}"
-        );
-    }
-    Ok(())
-}
-
-/// A monthly job needs no second failure for its reminder.
-pub(super) fn lasting_trouble_is_repeated(job: &Inbox<'_>) -> Verdict {
-    let wishes = job.loads.iter().map(|load| load.settings.as_ref()?.options.remind_after);
-    let Some(wishes) = wishes.collect::<Option<Vec<_>>>() else { return Ok(()) };
-    let longest = wishes.into_iter().max().map_or(0, millis) + PROMPT_ALERT + 2 * job.skew;
-
-    for spell in job.views.split(|view| !view.is_late || view.is_running) {
-        let Some(last) = spell.last() else { continue };
-
-        for from in spell.iter().map(|view| view.at).filter(|from| from + longest <= last.at) {
-            let span = from..from + longest;
-            let has_run = job.attempts.iter().any(|run| span.contains(&run.start));
-            if has_run || job.alerts.iter().any(|alert| span.contains(&alert.at)) {
-                continue;
+                let before = inbox().rfind(|alert| alert.at < outage.start);
+                let mut said = inbox().filter(|alert| span.contains(&alert.at)).chain(before);
+                ensure!(
+                    said.any(|alert| alert.kind == "store_down")
+                        || case.excepts(Exception::NO_SENDER, case.is_route_broken(node, *recipient, &span)),
+                    "node {node} does not report its outage {outage:?}"
+                );
             }
 
-            let is_delayed = !job.is_delivery_smooth(from - GRACE, from, span.end);
-            let exemptions = [
-                (Exemption::NO_SENDER, !job.could_send_during(&span)),
-                (Exemption::DELAYED_ALERT, is_delayed),
-            ];
-            ensure!(job.is_excused(last.at, &exemptions), "no reminder in {span:?}");
+            let last =
+                inbox().next_back().filter(|last| case.is_watched_by(node, &(last.at..case.world.end)));
+            ensure!(last.is_none_or(|last| last.kind == "store_up"), "no summary follows {last:?}");
         }
     }
     Ok(())

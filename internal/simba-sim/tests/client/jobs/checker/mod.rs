@@ -1,79 +1,58 @@
-//! The invariants of scheduled jobs. They know only the [evidence](super::evidence) that a user has.
+//! The invariants of jobs. The checker reads the store's writes in their order, so it guesses no order of
+//! events. It never calls `step`.
 //!
 //! | file | what must hold |
 //! |---|---|
-//! | `due` | each scheduled time runs if it is owed, and does not if a policy or a command skips it |
-//! | `progress` | leaders, retries, restarts, manual runs and fixed delays come when they should |
-//! | `unasked` | a settled time stays settled, and pauses, cancellations and limits on restarts hold |
-//! | `limits` | runs keep to their locks, slots, `max_running` and time limits |
-//! | `outcomes` | a run that has succeeded did all its steps, and `on_outcome` gets each result |
-//! | `views` | the state and the history tell the truth |
-//! | `account` | so do the list of owed times, `mark-done` and the plan of an edit |
-//! | `alerts` | each route hears of each incident |
-//! | `advice` | the commands in alerts are harmless, late and twice |
-//! | `hangs` | the alert and the state agree on a hung run |
-//! | `outages` | each node reports an outage of the store, and its end |
-//! | `noise` | an alert is true, comes only once, and its advice is safe |
+//! | `times` | each write keeps every time in one place, and gives one up only for a reason |
+//! | `starts` | each written start is allowed, and comes as soon as it can |
+//! | `effects` | the work, the hooks, the commands and the views agree with the writes |
+//! | `alerts` | an alert is written with its cause, and reaches each route |
+//! | `outside` | without any write: runs do not overlap or repeat, and each time has run, is listed or settled |
 //!
-//! `timeline`, `obstacles` and `retries` work out who led a job, and when nothing kept it from running. A
-//! fault excuses only the node that it hit, and only for as long as it did.
-//!
-//! A rule is fatal, unless it is only about the timing or the number of alerts: see [`is_fatal`].
-//!
-//! The main rule, in `due`, does not believe the history. For each scheduled time, it works out from
-//! `docs/reference/schedules.md` whether that time had to run, and by when.
-//!
-//! The rules for alerts hold for each route by itself. A false alert is a violation, and so is each copy of
-//! an alert that no separate crash or lost write explains.
+//! A rule names the [regimes](Regime) in which it holds. Any violation fails its world. The only tolerance is
+//! an [`Exception`], which each sweep counts.
 
-mod account;
-mod advice;
 mod alerts;
-mod due;
-mod exemptions;
-mod expectation;
-mod hangs;
-mod inbox;
-mod limits;
-mod noise;
-mod obstacles;
-mod outages;
-mod outcomes;
-mod progress;
-mod retries;
-mod spans;
-mod timeline;
-mod unasked;
-mod views;
+mod effects;
+mod outside;
+mod starts;
+mod times;
 
-use std::{cell::RefCell, collections::BTreeMap, time::Duration};
-
-use simba::PlannedInstant;
-
-use self::{
-    exemptions::{Exemption, Skip},
-    inbox::{DELIVERED_ALERTS, EXCUSED_ALERTS, Inbox},
-    obstacles::Health,
-    timeline::Job,
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    iter::successors,
+    time::Duration,
 };
-use super::evidence::{self, Evidence};
 
-/// How late a run may be before the views must show it.
+use simba::{
+    PlannedInstant,
+    schedule::{Calendar, When},
+};
+use simba_core::job::{Kind, Spans};
+
+use super::evidence::{
+    Attempt, Cause, Evidence, JobEvidence, NodeEvidence, Outcome, Record, RecordedRun, Regime, Span, Term,
+    Write,
+};
+
+/// How long a few calls to the store take without a fault.
+const LAG: u64 = 3_000;
+/// How late a run may be before it is overdue.
 const GRACE: u64 = 60_000;
 
-/// How long a takeover, a command or a write to the history may take without a fault.
-const LAG: u64 = 3_000;
+/// What no design can prevent.
+#[derive(Clone, Copy, Debug)]
+struct Exception(&'static str);
 
-/// The longest time for which a node stays away after it has stepped down by itself.
-const COOLDOWN: u64 = 20_000;
-
-/// So many of a hundred scheduled times must get a verdict.
-const MIN_JUDGED: u64 = 90;
-
-/// For a hundred delivered alerts, so many may be excused as missing, late, repeated or untrue. A few
-/// worlds with a long outage can dominate a small sample.
-const fn max_excused(delivered: u64) -> u64 {
-    if delivered < 5_000 { 12 } else { 9 }
+impl Exception {
+    const NO_WORK: Self = Self("exception: a term ended between the write of a start and its work");
+    const NO_END: Self = Self("exception: a process ended before it could write the end of an attempt");
+    const NO_HOOK: Self = Self("exception: a term ended between a write and its hook");
+    const NO_RECEIPT: Self = Self("exception: a sender could not record its delivery in time");
+    const NO_SENDER: Self = Self("exception: no node could reach a recipient");
+    const ADMITTED: Self = Self("exception: a run had its place before max_running was lowered");
+    const FROZEN: Self = Self("exception: a frozen process passed a time limit");
 }
 
 /// The first violation of a rule.
@@ -89,224 +68,241 @@ macro_rules! ensure {
 }
 use ensure;
 
-type Rule = (&'static str, fn(&Job<'_>) -> Verdict);
+type Rule = (&'static str, &'static [Regime], fn(&Case<'_>) -> Verdict);
+
+const ALL: &[Regime] = &[Regime::Exact, Regime::WrongClocks, Regime::LostWrites];
+const DURABLE: &[Regime] = &[Regime::Exact, Regime::WrongClocks];
+const EXACT: &[Regime] = &[Regime::Exact];
 
 macro_rules! rules {
-    ($($group:ident::$rule:ident,)*) => { &[$((stringify!($rule), $group::$rule)),*] };
+    ($($group:ident::$rule:ident in $regimes:ident,)*) => { &[$((stringify!($rule), $regimes, $group::$rule)),*] };
 }
 
-/// These are fatal.
 const RULES: &[Rule] = rules![
-    due::owed_times_run,
-    due::skipped_times_do_not_run,
-    due::no_backlog_runs,
-    progress::a_free_job_gets_a_leader,
-    progress::retries_happen,
-    progress::handed_over_retries_happen,
-    progress::restarts_happen,
-    progress::triggers_run,
-    progress::delays_are_kept,
-    progress::deploys_keep_a_delay,
-    unasked::no_time_runs_twice,
-    unasked::replaced_expressions_have_ended,
-    unasked::repaired_times_stay_settled,
-    unasked::given_up_times_stay_settled,
-    unasked::moved_times_stay_settled,
-    unasked::pauses_hold,
-    unasked::cancelled_runs_stay_cancelled,
-    unasked::restarts_are_limited,
-    advice::alerts_repair_only_their_own_run,
-    advice::advised_repairs_repeat_no_work,
-    advice::advised_cancels_stop_no_other_attempt,
-    limits::runs_exclude_each_other,
-    limits::max_running_holds,
-    limits::a_retry_keeps_its_position,
-    limits::time_limits_hold,
-    outcomes::successes_did_all_steps,
-    outcomes::results_are_reported_once,
-    outcomes::missed_times_are_reported,
-    hangs::hung_runs_are_shown,
-    views::every_time_is_accounted_for,
-    views::given_up_times_are_trouble,
-    views::a_success_ends_trouble,
-    views::pauses_name_what_they_discard,
-    account::listed_times_are_owed,
-    account::owed_times_are_listed,
-    account::marks_are_refused_for_a_reason,
-    account::plans_come_true,
-    account::waits_name_the_retry_ahead,
+    times::times_have_one_place in ALL,
+    times::no_time_vanishes in ALL,
+    times::no_time_is_invented in DURABLE,
+    times::only_leaders_move_the_cursor in DURABLE,
+    times::times_are_given_up_for_a_reason in EXACT,
+    times::late_times_follow_the_policy in EXACT,
+    starts::times_start_once in DURABLE,
+    starts::retries_and_restarts_are_allowed in DURABLE,
+    starts::retries_and_restarts_happen in EXACT,
+    starts::a_retry_keeps_its_position in EXACT,
+    starts::manual_runs_are_asked_for in DURABLE,
+    starts::pauses_hold in EXACT,
+    starts::delays_are_kept in EXACT,
+    starts::starts_are_prompt in EXACT,
+    starts::jobs_settle_down in ALL,
+    effects::work_follows_its_start in ALL,
+    effects::starts_lead_to_work in DURABLE,
+    effects::outcomes_are_true in ALL,
+    effects::successes_are_recorded in DURABLE,
+    effects::hooks_run_once in DURABLE,
+    effects::commands_tell_the_truth in DURABLE,
+    effects::views_show_the_record in EXACT,
+    effects::advice_is_harmless in DURABLE,
+    alerts::failures_have_alerts in DURABLE,
+    alerts::alerts_have_causes in EXACT,
+    alerts::late_runs_have_alerts in EXACT,
+    alerts::hung_runs_have_alerts in EXACT,
+    alerts::alerts_are_delivered in DURABLE,
+    alerts::deliveries_have_alerts in DURABLE,
+    alerts::outages_are_reported in ALL,
+    outside::runs_exclude_each_other in ALL,
+    outside::max_running_holds in ALL,
+    outside::time_limits_hold in ALL,
+    outside::no_time_runs_twice in DURABLE,
+    outside::every_time_is_accounted_for in EXACT,
 ];
 
-type InboxRule = (&'static str, fn(&Inbox<'_>) -> Verdict);
-
-/// These are fatal too, and hold for each of a job's routes.
-const INBOX_RULES: &[InboxRule] = rules![
-    alerts::failures_are_delivered,
-    alerts::a_recovery_is_not_the_last_word,
-    alerts::failed_repairs_are_delivered,
-    alerts::manual_runs_mute_no_missed_time,
-    alerts::shown_trouble_is_delivered,
-    alerts::jobs_without_a_leader_are_reported,
-    alerts::missed_times_are_delivered,
-    hangs::hung_runs_are_delivered,
-    outages::outages_are_delivered,
-    outages::a_restart_is_not_called_lost,
-    noise::failures_are_true,
-    noise::advice_is_safe,
-];
-
-/// The timing and the number of each route's alerts. A few fresh worlds may break these.
-const BUDGETED_RULES: &[InboxRule] = rules![
-    alerts::recoveries_are_delivered,
-    alerts::reminders_come,
-    alerts::lasting_trouble_is_repeated,
-    hangs::hung_runs_are_long,
-    outages::reported_outages_have_happened,
-    noise::alerts_have_a_reason,
-    noise::each_duplicate_has_a_fault,
-    noise::restarted_runs_are_quiet,
-    noise::overdue_runs_are_late,
-    noise::moving_queues_are_quiet,
-    noise::summaries_name_affected_jobs,
-];
-
-/// The budgeted rule that is broken instead of one of the [`INBOX_RULES`], if the alert is only late.
-const ALERTS_ARE_PROMPT: &str = "alerts_are_prompt";
-
-pub(crate) fn rule_names() -> impl Iterator<Item = &'static str> {
-    let of_inboxes = INBOX_RULES.iter().chain(BUDGETED_RULES).map(|(name, _)| *name);
-    RULES.iter().map(|(name, _)| *name).chain(of_inboxes)
-}
-
-/// Whether one world that breaks this rule fails any sweep.
-pub(crate) fn is_fatal(rule: &str) -> bool {
-    rule != ALERTS_ARE_PROMPT && BUDGETED_RULES.iter().all(|(name, _)| *name != rule)
+pub(super) fn rule_names() -> impl Iterator<Item = &'static str> {
+    RULES.iter().map(|(name, ..)| *name)
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Judgement {
-    /// The first one of each rule in each job, after the name of that rule.
-    pub(crate) violations: Vec<(&'static str, String)>,
-    /// The scheduled times by their verdicts, the uses of each exemption, and each rule's excused cases.
-    pub(crate) counts: BTreeMap<&'static str, u64>,
-    /// The same, one by one.
-    pub(crate) log: Vec<String>,
-    current_rule: &'static str,
+pub(super) struct Judgement {
+    /// The first one of each rule in each job.
+    pub(super) violations: Vec<String>,
+    /// The judged writes, and the uses of each exception.
+    pub(super) counts: BTreeMap<&'static str, u64>,
 }
 
 /// Applies the rules with these names.
-pub(crate) fn judge(evidence: &Evidence, names: &[&str]) -> Judgement {
+pub(super) fn judge(world: &Evidence, names: &[&str]) -> Judgement {
     for name in names {
         assert!(rule_names().any(|known| known == *name), "there is no rule {name}");
     }
 
-    let health: Vec<_> = evidence.nodes.iter().map(|node| Health::of(node, evidence)).collect();
     let judgement = RefCell::<Judgement>::default();
+    for job in &world.jobs {
+        *judgement.borrow_mut().counts.entry("judged write").or_default() += job.writes.len() as u64;
 
-    // Rules can excuse these too. The summary of an outage counts with the jobs that it names.
-    let outages =
-        evidence.nodes.iter().flat_map(|node| &node.alerts).filter(|alert| alert.kind == "store_down");
-    judgement.borrow_mut().counts.insert(DELIVERED_ALERTS, outages.count() as u64);
-
-    for index in 0..evidence.jobs.len() {
-        let job = Job::new(evidence, &health, index, &judgement);
-        due::count_times(&job);
-        job.alerts.iter().for_each(|alert| job.count(DELIVERED_ALERTS, alert.at));
-
-        for (name, rule) in RULES.iter().filter(|(name, _)| names.contains(name)) {
-            judgement.borrow_mut().current_rule = name;
-            if let Err(text) = rule(&job) {
-                job.violate(name, &format!("{text} ({})", job.name));
-            }
-        }
-
-        for inbox in job.inboxes() {
-            for rule in INBOX_RULES.iter().chain(BUDGETED_RULES).filter(|(name, _)| names.contains(name)) {
-                judge_inbox(&inbox, *rule);
+        let case = Case { world, job, judgement: &judgement };
+        for (name, _, rule) in
+            RULES.iter().filter(|(name, regimes, _)| names.contains(name) && regimes.contains(&world.regime))
+        {
+            if let Err(text) = rule(&case) {
+                judgement.borrow_mut().violations.push(format!("{name}: {text} ({})", job.name));
             }
         }
     }
     judgement.into_inner()
 }
 
-fn judge_inbox(inbox: &Inbox<'_>, (name, rule): InboxRule) {
-    inbox.judgement.borrow_mut().current_rule = name;
-    let Err(first) = rule(inbox) else { return };
-
-    // A late alert must not hide a lost one after it.
-    let (broken, text) = match rule(&inbox.accepting_late_alerts()) {
-        Ok(()) => (ALERTS_ARE_PROMPT, format!("by the deadline of {name}, {first}")),
-        Err(text) => (name, text),
-    };
-    inbox.violate(broken, &format!("{text} ({} to {})", inbox.name, inbox.recipient));
+/// One job in its world.
+struct Case<'a> {
+    world: &'a Evidence,
+    job: &'a JobEvidence,
+    judgement: &'a RefCell<Judgement>,
 }
 
-/// Returns a table of the verdicts and exemptions among these counts, and whether the exemptions are few.
-pub(crate) fn summarize(counts: &BTreeMap<&'static str, u64>) -> (String, bool) {
-    let with = |prefix: &'static str| counts.iter().filter(move |(name, _)| name.starts_with(prefix));
-    let judged: u64 = with("judged time").map(|(_, count)| count).sum();
-    let times = judged + with("exempt time").map(|(_, count)| count).sum::<u64>();
-
-    let per_mille = judged * 1_000 / times.max(1);
-    let mut lines =
-        vec![format!("judged {judged} of {times} scheduled times: {}.{}%", per_mille / 10, per_mille % 10)];
-    let [excuses, skips] =
-        ["excused", "skipped:"].map(|kind| with(kind).map(|(_, count)| count).sum::<u64>());
-    lines.push(format!("{excuses} excuses, {skips} skips"));
-
-    let listed =
-        ["judged time", "exempt time", "excused", "skipped:", "alerts that"].into_iter().flat_map(with);
-    lines.extend(listed.map(|(name, count)| format!("{count:>8}  {name}")));
-
-    for rule in rule_names() {
-        if let Some(count) = counts.get(rule) {
-            lines.push(format!("{count:>8}  excused by {rule}"));
-        }
-    }
-
-    let [delivered, excused] = [DELIVERED_ALERTS, EXCUSED_ALERTS].map(|name| counts.get(name).unwrap_or(&0));
-    (lines.join("\n"), per_mille >= 10 * MIN_JUDGED && excused * 100 <= delivered * max_excused(*delivered))
+/// A write of a job that is retired neither before nor after it.
+#[derive(Clone, Copy)]
+struct Change<'a> {
+    write: &'a Write,
+    old: &'a Record,
+    new: &'a Record,
 }
 
-/// Each skip, and in how many jobs it may apply for each 100 worlds.
-pub(crate) fn skip_ceilings() -> impl Iterator<Item = (&'static str, u64)> {
-    Skip::ALL.iter().map(|Skip(name, ceiling)| (*name, *ceiling))
-}
-
-impl Job<'_> {
-    fn violate(&self, rule: &'static str, text: &str) {
-        let rank = if is_fatal(rule) { "fatal" } else { "budgeted" };
-        self.judgement.borrow_mut().violations.push((rule, format!("{rule} ({rank}): {text}")));
-    }
-
-    /// Several views may show the same case, which counts once.
-    fn count(&self, name: &'static str, about: u64) {
-        let mut judgement = self.judgement.borrow_mut();
-        let line = format!("{name}: {} {about}", self.name);
-
-        if !judgement.log.contains(&line) {
-            *judgement.counts.entry(name).or_default() += 1;
-            judgement.log.push(line);
-        }
-    }
-
-    /// Returns whether one of these exemptions applies to what happened at this time, and counts the first.
-    fn is_excused(&self, at: u64, exemptions: &[(Exemption, bool)]) -> bool {
-        let Some((exemption, _)) = exemptions.iter().find(|(_, applies)| *applies) else { return false };
-        let rule = self.judgement.borrow().current_rule;
-        self.count(exemption.0, at);
-        self.count(rule, at);
-        true
-    }
-
-    /// Returns whether this skip applies, and counts it once for the job.
-    fn skips(&self, Skip(name, _): Skip, applies: bool) -> bool {
-        assert!(skip_ceilings().any(|(known, _)| known == name), "add {name:?} to `Skip::ALL`");
+impl<'a> Case<'a> {
+    /// Returns whether the exception applies, and counts it then.
+    fn excepts(&self, Exception(name): Exception, applies: bool) -> bool {
         if applies {
-            self.count(name, 0);
+            *self.judgement.borrow_mut().counts.entry(name).or_default() += 1;
         }
         applies
     }
+
+    fn changes(&self) -> impl DoubleEndedIterator<Item = Change<'a>> + use<'a> {
+        self.job.writes.iter().filter_map(|write| {
+            let old = write.old.as_ref().filter(|old| !old.is_retired() && !write.new.is_retired())?;
+            Some(Change { write, old, new: &write.new })
+        })
+    }
+
+    /// Each write that has started an attempt.
+    fn starts(&self) -> impl DoubleEndedIterator<Item = (&'a Write, &'a RecordedRun)> + use<'a> {
+        self.job.writes.iter().filter_map(|write| {
+            let run = write.new.run.as_ref().filter(|run| run.retry.is_none())?;
+            let known = write.old.as_ref().and_then(|old| old.run.as_ref());
+            known.is_none_or(|known| known.attempt != run.attempt).then_some((write, run))
+        })
+    }
+
+    /// The work that has followed this start.
+    fn work_of(&self, (write, run): (&Write, &RecordedRun)) -> Option<&'a Attempt> {
+        let is_later_start = |(other, next): &(&Write, &RecordedRun)| {
+            other.number > write.number && next.token == run.token && next.attempt != run.attempt
+        };
+        let until = self.starts().find(is_later_start).map_or(u64::MAX, |(next, _)| next.at);
+        self.job.attempts.iter().find(|work| {
+            (work.token, work.scheduled, work.retry)
+                == (run.token.get(), run.scheduled.as_millis(), run.retries)
+                && (work.cause == Cause::Schedule) == (run.kind == Kind::Scheduled)
+                && (write.at..until).contains(&work.start)
+        })
+    }
+
+    /// The work of an attempt that a record or its log names.
+    fn work_by_start(&self, token: u64, started: Option<PlannedInstant>) -> Option<&'a Attempt> {
+        let mut starts =
+            self.starts().filter(|(_, run)| (run.token.get(), Some(run.started)) == (token, started));
+        starts.find_map(|start| self.work_of(start))
+    }
+
+    fn node(&self, node: usize) -> &'a NodeEvidence {
+        &self.world.nodes[node]
+    }
+
+    fn term(&self, node: usize, token: u64) -> Option<&'a Term> {
+        self.job.terms.iter().rfind(|term| (term.node, term.token) == (node, token))
+    }
+
+    /// Whether the node has met a fault that can still delay it in this span.
+    fn has_fault(&self, node: usize, span: &Span) -> bool {
+        let known = self.node(node);
+        let faults = [&known.store_faults, &known.freezes, &known.outages];
+        let aftermath = self.world.renew + LAG;
+        let mut faults = faults.into_iter().flatten();
+        faults.any(|fault| fault.start <= span.end && span.start <= fault.end.saturating_add(aftermath))
+    }
+
+    /// Whether the node had no undisturbed moment between these two times.
+    fn had_no_time(&self, node: usize, from: u64, until: u64) -> bool {
+        let moments = (from..until.min(self.world.end)).step_by(500);
+        until != u64::MAX
+            && !moments.into_iter().any(|at| at + LAG <= until && !self.has_fault(node, &(at..at + LAG)))
+    }
+
+    /// Whether the work has succeeded for this time, or an operator has marked it, until then.
+    fn is_settled(&self, time: u64, until: u64) -> bool {
+        let is_success = |work: &Attempt| {
+            (work.scheduled, work.outcome) == (time, Outcome::Succeeded)
+                && work.cause != Cause::Trigger
+                && work.end <= until
+        };
+        let mut marks = self.job.marks.iter().filter(|mark| mark.is_done != Some(false));
+        self.job.attempts.iter().any(is_success)
+            || marks.any(|mark| mark.time == time && mark.command.start <= until)
+    }
+
+    /// When the job was last retired before this time.
+    fn born_before(&self, time: u64) -> u64 {
+        let retirements = self.job.writes.iter().filter(|write| write.new.is_retired() && write.at <= time);
+        retirements.map(|write| write.at).next_back().unwrap_or(0)
+    }
+}
+
+impl Change<'_> {
+    /// The scheduled times that the cursor has passed, under the expression of each.
+    fn arrived(self) -> BTreeSet<u64> {
+        let Self { old, new, .. } = self;
+        let edited_at = if old.since == new.since { new.cursor } else { new.since.min(new.cursor) };
+        let former = between(&old.plan.when, old.cursor, edited_at);
+        former.into_iter().chain(between(&new.plan.when, edited_at.max(old.cursor), new.cursor)).collect()
+    }
+
+    fn is_edit(self) -> bool {
+        self.old.since != self.new.since || self.old.plan.when != self.new.plan.when
+    }
+}
+
+/// The times of an expression after one time and up to another.
+fn between(when: &When, after: PlannedInstant, until: PlannedInstant) -> Vec<u64> {
+    let times = successors(when.next_after(after), |time| when.next_after(*time));
+    times.take_while(|time| *time <= until).map(PlannedInstant::as_millis).collect()
+}
+
+/// Each time of these spans, with its label.
+fn listed<L: Copy>(spans: &Spans<When, L>) -> Vec<(u64, L)> {
+    let mut all = Vec::new();
+    for span in spans.iter() {
+        let inner = between(&span.when, span.first, span.last);
+        let times =
+            BTreeSet::from_iter([span.first.as_millis(), span.last.as_millis()].into_iter().chain(inner));
+        all.extend(times.into_iter().map(|time| (time, span.label)));
+    }
+    all
+}
+
+fn times_of<L: Copy>(spans: &Spans<When, L>) -> Vec<u64> {
+    listed(spans).into_iter().map(|(time, _)| time).collect()
+}
+
+/// The scheduled run that is in progress, or waits for its retry or restart.
+fn unfinished(record: &Record) -> impl Iterator<Item = &RecordedRun> {
+    record.run.iter().chain(&record.restart).filter(|run| run.kind == Kind::Scheduled)
+}
+
+/// The times that lack a success, once for each place that has them.
+fn tracked(record: &Record) -> Vec<u64> {
+    let runs = unfinished(record).filter(|run| !run.is_moot).map(|run| run.scheduled.as_millis());
+    [times_of(&record.open), runs.collect(), times_of(&record.owed)].concat()
+}
+
+fn is_after_job(record: &Record) -> bool {
+    record.plan.when.delay().is_some()
 }
 
 fn millis(duration: Duration) -> u64 {

@@ -99,18 +99,7 @@ impl Place {
             Condition::Overdue => "overdue",
             Condition::Hung => "hung",
         };
-        let run = change.run.as_ref().map(|run| (run.token.get(), run.scheduled.as_millis()));
-
-        let seen = Alert {
-            recipient,
-            run,
-            is_manual: change.run.as_ref().is_some_and(|run| run.manual),
-            is_mild: kind == "failing" && !change.is_final_failure,
-            since: (kind == "overdue").then(|| change.since.as_millis()),
-            identity: Some(format!("{kind} {}", change.number)),
-            ..Alert::default()
-        };
-        self.record_alert(index, kind, &alert.advice, seen);
+        self.record_alert(index, kind, &alert.advice, recipient, Some(change.number));
         self.record_commands(index, &self.message(index, alert));
         true
     }
@@ -144,14 +133,11 @@ impl Place {
     }
 
     pub(super) async fn mail_node_alert(&self, route: Route, alert: &NodeAlert) -> bool {
-        let (event, named, since) = match alert {
-            NodeAlert::Unreachable(_) => ("unreachable", Vec::new(), None),
-            NodeAlert::Unreadable { .. } => ("unreadable", Vec::new(), None),
-            NodeAlert::Unwritable { .. } => ("unwritable", Vec::new(), None),
-            NodeAlert::Summary { jobs, lasted } => {
-                let since = self.scene.now() - u64::try_from(lasted.as_millis()).unwrap();
-                ("summary", jobs.iter().flatten().collect(), Some(since))
-            }
+        let (event, named) = match alert {
+            NodeAlert::Unreachable(_) => ("unreachable", Vec::new()),
+            NodeAlert::Unreadable { .. } => ("unreadable", Vec::new()),
+            NodeAlert::Unwritable { .. } => ("unwritable", Vec::new()),
+            NodeAlert::Summary { jobs, .. } => ("summary", jobs.iter().flatten().collect()),
         };
         let index_of =
             |name: &str| self.scene.evidence().jobs.iter().position(|job| job.name == name).unwrap();
@@ -163,20 +149,15 @@ impl Place {
         }
 
         self.scene.note(event, format_args!("n{} to {recipient}", self.node));
-        let kind = if since.is_some() { "store_up" } else { "store_down" }.to_owned();
+        let kind = if event == "summary" { "store_up" } else { "store_down" };
         let seen =
-            Alert { at: self.scene.now(), node: self.node, recipient, kind, since, ..Alert::default() };
-        self.scene.evidence().nodes[self.node].alerts.push(seen.clone());
+            Alert { at: self.scene.now(), node: self.node, recipient, kind, number: None, offer: None };
+        self.scene.evidence().nodes[self.node].alerts.push(seen);
 
         for (index, job) in indices.into_iter().zip(named) {
             let wording = NodeWording { node: &self.label(), lease: self.scene.timing.lease() };
             self.record_commands(index, &wording.summary(ms(0), Some(slice::from_ref(job))));
-            self.record_alert(
-                index,
-                "store_up",
-                &job.advice,
-                Alert { has_lost_run: job.has_lost_run, ..seen.clone() },
-            );
+            self.record_alert(index, "store_up", &job.advice, recipient, None);
         }
         true
     }
@@ -184,16 +165,10 @@ impl Place {
     /// Sends a message about these jobs. It takes a while, so that crashes hit deliveries.
     async fn mail(&self, recipient: usize, jobs: &[usize]) -> bool {
         let duration = self.scene.site.state().rng.pick(&[50, 50, 2_000, 10_000]);
-        let delivery = (recipient, self.scene.now()..self.scene.now() + duration);
-
-        // It counts as failed until it has succeeded, because a crash drops this task.
-        for job in jobs {
-            self.scene.evidence().jobs[*job].failed_deliveries.push(delivery.clone());
-        }
         sleep(ms(duration)).await;
 
         let now = self.scene.now();
-        let mut evidence = self.scene.evidence();
+        let evidence = self.scene.evidence();
         let is_down =
             evidence.recipient_faults.iter().any(|(down, span)| *down == recipient && span.contains(&now));
         let is_broken = evidence.nodes[self.node].mailer_faults.iter().any(|span| span.contains(&now));
@@ -201,31 +176,24 @@ impl Place {
             self.scene.note("failed mail", format_args!("n{} to {recipient}, jobs {jobs:?}", self.node));
             return false;
         }
-
-        for job in jobs {
-            let failed = &mut evidence.jobs[*job].failed_deliveries;
-            failed.remove(failed.iter().position(|other| *other == delivery).unwrap());
-        }
         true
     }
 
-    fn record_alert(&self, index: usize, kind: &'static str, advice: &Advice, mut alert: Alert) {
-        let Alert { recipient, run, since, .. } = alert;
+    fn record_alert(
+        &self,
+        index: usize,
+        kind: &'static str,
+        advice: &Advice,
+        recipient: usize,
+        number: Option<u64>,
+    ) {
         self.scene.note(
             kind,
-            format_args!("job-{index} from n{} to {recipient}, {run:?} {since:?}, {advice:?}", self.node),
+            format_args!("job-{index} from n{} to {recipient}, {number:?}, {advice:?}", self.node),
         );
 
-        alert.at = self.scene.now();
-        alert.node = self.node;
-        alert.kind = kind.to_owned();
-        match advice {
-            Advice::Trigger { at, had_started } => alert.offer = Some((at.as_millis(), *had_started)),
-            Advice::Waits(waiting, _) => {
-                alert.wait = Some((waiting.since.as_millis(), waiting.lock.is_some()))
-            }
-            _ => {}
-        }
+        let offer = if let Advice::Trigger { at, .. } = advice { Some(at.as_millis()) } else { None };
+        let alert = Alert { at: self.scene.now(), node: self.node, recipient, kind, number, offer };
         self.scene.evidence().jobs[index].alerts.push(alert);
     }
 }

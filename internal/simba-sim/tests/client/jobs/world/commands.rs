@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use super::{World, instant};
 use crate::{
-    jobs::evidence::{Mark, Pause, Plan, Settings, Trigger},
+    jobs::evidence::{Mark, Pause, Settings, Trigger},
     site::{WALL, ms},
 };
 
@@ -106,17 +106,12 @@ impl World {
 
     /// Asks what the newest definition would do.
     pub(super) async fn plan(&self, job: usize) {
-        let asked_at = self.scene.now();
         let name = self.jobs[job].name.as_str();
         let record = self.operator.inspect().schedule(name).await.unwrap();
 
         let Settings { when, options, .. } = &self.jobs[job].settings;
         let preview = Preview::of(record.as_ref(), when, options, None, instant(self.scene.now()));
-        let runs = preview.runs.into_iter().map(PlannedInstant::as_millis).collect();
-
-        let plan = Plan { command: asked_at..self.scene.now(), runs };
-        self.scene.note("plan", format_args!("{name} {plan:?}"));
-        self.scene.evidence().jobs[job].plans.push(plan);
+        self.scene.note("plan", format_args!("{name} {:?}", preview.runs));
     }
 
     /// The time that the last alert has offered, one of the two latest times, or one long ago.
@@ -125,7 +120,7 @@ impl World {
         let before = |time: u64| when.last_until(instant(time - 1)).map(PlannedInstant::as_millis);
         let latest = before(self.scene.now());
         let offer = self.scene.evidence().jobs[job].alerts.last().and_then(|alert| alert.offer);
-        let offered = offer.map(|(time, _)| time).or(latest);
+        let offered = offer.or(latest);
 
         match self.rng.pick(&[offered, offered, latest, latest.and_then(before), None]) {
             // A leader whose clock is ahead can offer a time that the operator has yet to reach.
@@ -187,8 +182,6 @@ impl World {
         let options = self.jobs[job].settings.options.clone();
         let Some(name) = options.lock else { return };
 
-        let now = self.scene.now();
-        self.scene.evidence().held_locks.push((name.clone(), now..now + time));
         self.tasks.spawn_local(async move {
             let hold = async {
                 let _held = match options.slots {

@@ -108,9 +108,8 @@ impl World {
 
             // It returns as a new job, which owes nothing.
             let evidence = &mut self.scene.evidence().jobs[job];
-            evidence.retirements.push(self.scene.now());
             evidence.alerts.clear();
-            evidence.retired_views.append(&mut evidence.views);
+            evidence.views.clear();
         }
     }
 
@@ -173,7 +172,6 @@ impl World {
             "step-down" => {
                 let Some(election) = process.election(job) else { return };
                 drop(election.step_down(ms(time)));
-                self.scene.evidence().jobs[job].step_downs.push((node, now..now + time));
                 self.fault_lasts(time + RENEW);
             }
             _ => self.stop(host, event == "stop", time),
@@ -182,11 +180,6 @@ impl World {
 
     fn stop(&mut self, host: usize, waits_for_runs: bool, time: u64) {
         let process = self.take_down(host, time).unwrap();
-        if !waits_for_runs {
-            for job in &mut self.scene.evidence().jobs {
-                job.step_downs.push((process.node(), self.scene.now()..u64::MAX));
-            }
-        }
         // A frozen process gets the signal when it wakes up.
         self.tasks.spawn_local(self.scene.site.clone().run_on(process.node(), process.stop(waits_for_runs)));
     }

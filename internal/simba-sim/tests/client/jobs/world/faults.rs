@@ -25,7 +25,7 @@ pub(super) const FAULTS: &[&str] = &[
 ];
 
 /// A world draws these in addition, so that they make none of the others rarer.
-pub(super) const RARER_FAULTS: &[&str] = &["freeze", "slow reads", "clock step", "lost writes"];
+pub(super) const RARER_FAULTS: &[&str] = &["freeze", "slow reads"];
 
 /// Until when the faults of a host last. They also hit a process that starts meanwhile.
 #[derive(Default)]
@@ -57,7 +57,7 @@ impl World {
             _ => {}
         }
 
-        let call = self.rng.pick(&["keep-alive", "claim", "finish", "last claim", "read", "write", "list"]);
+        let call = self.rng.pick(&["keep-alive", "write", "write", "read", "read", "write", "list"]);
         let delay = self.rng.pick(&[1_000, 4_000]);
         for host in hosts {
             let node = self.hosts[host].process.as_ref().map(Process::node);
@@ -191,11 +191,6 @@ impl World {
     pub(super) fn set_clock(&self, host: usize, ahead: i64) {
         self.hosts[host].clock.set_ahead(ahead);
         self.scene.note("clock", format_args!("host {host} is {ahead} ms ahead"));
-
-        // A process that is stopping has that clock too.
-        for node in self.scene.evidence().nodes.iter_mut().skip(1).filter(|node| node.host == host) {
-            node.clock.push((self.scene.now(), ahead));
-        }
     }
 
     /// A replica that is some seconds behind takes over.
@@ -203,12 +198,10 @@ impl World {
     /// A store that forgets who owns a lease causes split brain, and then no rule holds. So if a lease has
     /// changed hands meanwhile, this one keeps its leases and claims, and loses only records.
     async fn lose_writes(&mut self) {
-        let since = self.scene.now();
         let mut replica = self.scene.site.state().store.clone();
         let lag = self.rng.between(500, 8_000);
         self.pass(lag).await;
 
-        let mut evidence = self.scene.evidence();
         let mut state = self.scene.site.state();
         let mut primary = state.store.clone();
         if self.catch_up_on_sessions(&mut replica, &state) {
@@ -217,11 +210,10 @@ impl World {
             *state.store.records() = replica.records().clone();
         }
 
-        for (job, known) in self.jobs.iter().zip(&mut evidence.jobs) {
+        for job in &self.jobs {
             if stored(&mut primary, job.name.as_str()) != stored(&mut state.store, job.name.as_str()) {
                 state.count("lost write");
                 state.log(format_args!("* lost write: {}", job.name));
-                known.lost_writes.push(since..WALL + state.now);
             }
         }
     }
@@ -251,10 +243,5 @@ impl World {
 /// Everything that a store has about a job, as a text to compare.
 fn stored(store: &mut Store, job: &str) -> String {
     let name = LeaseName::new(job).unwrap();
-    let requests = LeaseName::new(&format!("{job}.t:")).unwrap();
-    let claims = [store.last_claim(&name), store.last_claim(&requests)];
-
-    let records = ["history", "pause", "cancel", "backfill", "alert"]
-        .map(|kind| store.records().get(RecordKind::new(kind), &name).cloned());
-    format!("{claims:?} {records:?}")
+    format!("{:?}", store.records().get(RecordKind::new("job"), &name))
 }

@@ -22,10 +22,7 @@ pub(super) mod script;
 
 use std::sync::Arc;
 
-use simba::{
-    PlannedInstant, Simba, Timing,
-    schedule::{Calendar, ScheduleRecord},
-};
+use simba::{PlannedInstant, Simba, Timing, schedule::Calendar};
 use tokio::{
     task::{JoinSet, LocalSet, spawn_local},
     time::{sleep, timeout},
@@ -35,14 +32,14 @@ use self::faults::{FAULTS, HostFaults, RARER_FAULTS};
 use super::{
     checker::{judge, rule_names},
     definition::{Definition, RECIPIENTS, Slots, side_stream},
-    evidence::{Cause, Evidence, JobEvidence, NodeEvidence, Span, View},
+    evidence::{Evidence, JobEvidence, NodeEvidence, Regime, Span, View, Write},
     process::Process,
     scene::{HostClock, Scene},
-    seeds::script_of,
+    scripts::script_of,
 };
 use crate::{
     rng::Rng,
-    site::{RENEW, Report, Setup, SimulatedSite, Strike, WALL, Wakes, ms},
+    site::{RENEW, Report, Setup, SimulatedSite, WALL, Wakes, decode_job, ms},
 };
 
 /// How long operators and faults interfere at most.
@@ -50,12 +47,7 @@ const BUSY: u64 = 420_000;
 /// How long everything works afterwards. A node checks each job at least every five minutes, and leaves an
 /// alert to a dead sender for one more.
 const CALM: u64 = 390_000;
-/// How long after the last fault an operator decides that a repair is stuck.
-const STUCK_AFTER: u64 = 900_000;
 const VIEW_INTERVAL: u64 = 10_000;
-
-/// Counted like the checker's exemptions.
-pub(super) const STUCK_REPAIR: &str = "excused: the store lost the end of a repair, and the next one waited";
 
 const OPERATIONS: &[&str] = &[
     "trigger",
@@ -108,17 +100,9 @@ struct World {
     /// How long mailers have been broken.
     mailer_time: u64,
     tasks: JoinSet<()>,
-    onlooker: Onlooker,
 }
-
-/// Gets each view of a job. It must neither call the store nor draw a number, or seeds would change course.
-pub(super) type Onlooker = fn(&Scene, &ScheduleRecord);
 
 pub(super) fn simulate(seed: u64, traces: bool) -> Report {
-    simulate_with(seed, traces, |_, _| {})
-}
-
-pub(super) fn simulate_with(seed: u64, traces: bool, onlooker: Onlooker) -> Report {
     let mut rng = Rng::new(seed);
     let setup = Setup {
         wakes: rng.pick(&[Wakes::Polling, Wakes::Broadcast, Wakes::Queues]),
@@ -131,10 +115,7 @@ pub(super) fn simulate_with(seed: u64, traces: bool, onlooker: Onlooker) -> Repo
 
     SimulatedSite::run(setup, Rng::new(rng.next()), traces, async |site| {
         let world = LocalSet::new();
-        if timeout(ms(7_200_000), world.run_until(World::new(site, rng, seed, onlooker).run(seed)))
-            .await
-            .is_err()
-        {
+        if timeout(ms(7_200_000), world.run_until(World::new(site, rng, seed).run(seed))).await.is_err() {
             site.state().violate("progress: a command or a stop waits for ever".into());
         }
     })
@@ -144,14 +125,8 @@ fn instant(millis: u64) -> PlannedInstant {
     PlannedInstant::from_millis(millis).unwrap()
 }
 
-/// Whether a run for a past time ended while the store's writes were being lost.
-fn has_lost_repair_end(job: &JobEvidence) -> bool {
-    let mut repairs = job.attempts.iter().filter(|run| run.cause == Cause::Backfill);
-    repairs.any(|run| job.lost_writes.iter().any(|lost| lost.contains(&run.end)))
-}
-
 impl World {
-    fn new(site: &SimulatedSite, mut rng: Rng, seed: u64, onlooker: Onlooker) -> Self {
+    fn new(site: &SimulatedSite, mut rng: Rng, seed: u64) -> Self {
         let lease = rng.pick(&[15_000, 15_000, 50_000, 120_000]);
         let timing = Timing::builder().lease(ms(lease)).renew(ms(RENEW)).build().unwrap();
 
@@ -162,11 +137,13 @@ impl World {
         let slots = [(); 2].map(|()| rng.pick(&[None, None, Some(1), Some(2)]));
         let job_count = rng.pick(&[1, 1, 2, 2, 2, 3, 3, 6]);
         let jobs: Vec<_> = (0..job_count).map(|number| Definition::draw(&mut rng, number, slots)).collect();
-        let hosts = draw_hosts(&mut rng, site, &jobs);
+        let regime = [Regime::WrongClocks, Regime::LostWrites].get(rng.index(6)).copied().unwrap_or_default();
+        let hosts = draw_hosts(&mut rng, site, &jobs, regime);
 
         let recipient_faults = draw_recipient_faults(&mut side_stream(&rng));
         let mailer_time = recipient_faults.iter().map(|(_, span)| span.end - span.start).sum();
         let evidence = Evidence {
+            regime,
             jobs: jobs.iter().map(evidence_of).collect(),
             // The operator's node runs no job.
             nodes: vec![NodeEvidence::default()],
@@ -175,25 +152,12 @@ impl World {
             calm_from: u64::MAX,
             lease,
             renew: RENEW,
-            precision: 1_000,
             ..Evidence::default()
         };
 
         let scene = Scene::new(site, timing, evidence);
         let tasks = JoinSet::new();
-        Self {
-            scene,
-            rng,
-            lease,
-            slots,
-            operator,
-            jobs,
-            hosts,
-            faults_until: 0,
-            mailer_time,
-            tasks,
-            onlooker,
-        }
+        Self { scene, rng, lease, slots, operator, jobs, hosts, faults_until: 0, mailer_time, tasks }
     }
 
     async fn run(mut self, seed: u64) {
@@ -205,12 +169,17 @@ impl World {
             self.scene.note("job", format_args!("{}, lease {}, {:?}", job.name, self.lease, job.interrupt));
         }
         self.pass(3_000).await;
-        let observer = spawn_local(observe(self.scene.clone(), self.operator.clone(), self.onlooker));
+        let observer = spawn_local(observe(self.scene.clone(), self.operator.clone()));
 
         // A world with few kinds of events combines them more often.
         let mut events = self.some_of(OPERATIONS, &[2, 3, 5, OPERATIONS.len()]);
         events.extend(self.some_of(FAULTS, &[0, 1, 2, 2, 3, FAULTS.len()]));
-        let rarer_faults = self.some_of(RARER_FAULTS, &[0, 0, 0, 1, 1, RARER_FAULTS.len()]);
+        let mut rarer_faults = self.some_of(RARER_FAULTS, &[0, 0, 0, 1, 1, RARER_FAULTS.len()]);
+        rarer_faults.extend(match self.scene.evidence().regime {
+            Regime::Exact => [].as_slice(),
+            Regime::WrongClocks => &["clock step"; 2],
+            Regime::LostWrites => &["lost writes"; 3],
+        });
 
         let until = WALL + self.rng.between(BUSY / 3, BUSY);
         if self.has_readers() {
@@ -299,15 +268,9 @@ impl World {
     async fn calm_down(&mut self) {
         self.pass(self.faults_until.saturating_sub(self.scene.now())).await;
 
-        let mut stuck_at = self.scene.now() + STUCK_AFTER;
         while !self.tasks.is_empty() {
             self.pass(RENEW).await;
             self.tasks.try_join_next().transpose().unwrap();
-
-            if self.scene.now() >= stuck_at {
-                stuck_at = u64::MAX;
-                self.free_stuck_repairs().await;
-            }
         }
 
         self.scene.evidence().calm_from = self.scene.now();
@@ -315,19 +278,6 @@ impl World {
 
         // The delay before an alert is sent again grows while the mailer fails.
         self.pass(CALM + self.mailer_time.min(BUSY)).await;
-    }
-
-    /// If the store has lost the end of a repair, the next one waits for it until the term ends. The operator
-    /// ends that term once, as `docs/edge-cases/jobs.md` advises. Any other endless wait remains a violation.
-    async fn free_stuck_repairs(&mut self) {
-        for job in 0..self.jobs.len() {
-            let may_be_stuck = has_lost_repair_end(&self.scene.evidence().jobs[job]);
-            if let Some(host) = self.leader(job).filter(|_| may_be_stuck) {
-                self.scene.note(STUCK_REPAIR, format_args!("job-{job}"));
-                self.operate_host("step-down", host, job, RENEW).await;
-            }
-        }
-        self.pass(self.faults_until.saturating_sub(self.scene.now())).await;
     }
 
     async fn interfere(&mut self, event: &'static str) {
@@ -374,35 +324,31 @@ impl World {
 
         let mut state = self.scene.site.state();
         for (node, known) in state.nodes.iter().zip(&mut evidence.nodes) {
-            for (strike, call) in &node.struck_calls {
+            for (_, call) in &node.struck_calls {
                 let span = WALL + call.start..WALL + call.end.min(state.now);
-                if *strike == Strike::DeniedRead {
-                    known.denied_reads.push(span.clone());
-                }
 
-                let spans = match strike {
-                    Strike::Failed | Strike::DeniedRead => &mut known.store_faults,
-                    Strike::DeniedWrite => &mut known.denied_writes,
-                    Strike::Slowed => &mut known.slow_reads,
-                };
-                spans.push(span);
+                known.store_faults.push(span);
             }
         }
 
-        evidence.settle_doubtful_outcomes();
-        let judgement = judge(&evidence, &rule_names().collect::<Vec<_>>());
-        for line in &judgement.log {
-            state.log(format_args!("* {line}"));
+        for write in std::mem::take(&mut state.job_writes) {
+            let job = evidence.jobs.iter_mut().find(|job| job.name == write.name.as_str()).unwrap();
+            job.writes.push(Write {
+                number: job.writes.len(),
+                node: write.node,
+                sent_at: WALL + write.sent_at,
+                at: WALL + write.at,
+                old: write.replaced.as_deref().map(decode_job),
+                new: decode_job(&write.text),
+            });
         }
+
+        let judgement = judge(&evidence, &Vec::from_iter(rule_names()));
         for (name, count) in judgement.counts {
             *state.report.counts.entry(name).or_default() += count;
         }
-
-        // What the world itself has noticed is fatal, so no budgeted rule may stand for it.
-        if state.report.violation.is_none() && !judgement.violations.is_empty() {
-            let (rules, texts): (_, Vec<_>) = judgement.violations.into_iter().unzip();
-            state.report.broken_rules = rules;
-            state.violate(texts.join("\n    "));
+        if !judgement.violations.is_empty() {
+            state.violate(format!("{:?} {}", evidence.regime, judgement.violations.join("\n    ")));
         }
     }
 }
@@ -412,7 +358,6 @@ fn evidence_of(job: &Definition) -> JobEvidence {
         name: job.name.to_string(),
         recipients: job.recipients.clone(),
         skips_store_alerts: job.skips_store_alerts,
-        reports: Some(Vec::new()),
         ..JobEvidence::default()
     }
 }
@@ -428,10 +373,10 @@ fn draw_recipient_faults(rng: &mut Rng) -> Vec<(usize, Span)> {
 }
 
 /// In some worlds the hosts have different jobs, and in some their clocks differ.
-fn draw_hosts(rng: &mut Rng, site: &SimulatedSite, jobs: &[Definition]) -> Vec<Host> {
+fn draw_hosts(rng: &mut Rng, site: &SimulatedSite, jobs: &[Definition], regime: Regime) -> Vec<Host> {
     let count = rng.index(3) + 1;
     let unequal_rate = rng.pick(&[0, 0, 400]);
-    let skew = rng.pick(&[0, 0, 0, 0, 0, 300, 2_000, 20_000]);
+    let skew = if regime == Regime::WrongClocks { rng.pick(&[0, 300, 2_000, 20_000]) } else { 0 };
 
     let draw_host = |host: usize| {
         let listing = |(index, job): (usize, &Definition)| {
@@ -453,26 +398,15 @@ fn draw_hosts(rng: &mut Rng, site: &SimulatedSite, jobs: &[Definition]) -> Vec<H
 }
 
 /// Looks at all jobs regularly, as a dashboard does.
-async fn observe(scene: Scene, operator: Simba, onlooker: Onlooker) {
+async fn observe(scene: Scene, operator: Simba) {
     loop {
         let asked_at = scene.now();
 
         // A job has begun once a leader has recorded its plan.
         let jobs = operator.inspect().schedules("").await.unwrap();
         for job in jobs.into_iter().filter(|job| job.history.plan.is_some()) {
-            onlooker(&scene, &job);
             let view = View::of(&job, asked_at, scene.now());
-            scene.note(
-                "view",
-                format_args!(
-                    "{} {} {:?}, owed {:?}",
-                    job.name,
-                    view.state,
-                    view.history.first(),
-                    view.owed.last()
-                ),
-            );
-
+            scene.note("view", format_args!("{} {}, owed {:?}", job.name, view.state, view.owed.last()));
             if let Some(known) =
                 scene.evidence().jobs.iter_mut().find(|known| known.name == job.name.as_str())
             {

@@ -12,6 +12,7 @@ use super::{Host, HostFaults, Listing, World, evidence_of, observe};
 use crate::{
     jobs::{
         definition::{Definition, ScriptedJob},
+        evidence::Regime,
         scene::HostClock,
     },
     site::{LEASE, Node, RENEW, WALL, ms},
@@ -45,7 +46,7 @@ pub(in crate::jobs) enum Event {
     Crash(u64),
     Partition(u64),
     BreakWrites(u64),
-    DenyClaims(u64),
+    DenyWrites(u64),
     ClockAhead(i64),
 }
 
@@ -66,7 +67,9 @@ impl World {
         };
         self.hosts = (0..script.hosts).map(host).collect();
 
+        let sets_clock = script.events.iter().any(|(_, event)| matches!(event, Event::ClockAhead(_)));
         let mut evidence = self.scene.evidence();
+        evidence.regime = if sets_clock { Regime::WrongClocks } else { Regime::Exact };
         evidence.lease = LEASE;
         evidence.jobs = self.jobs.iter().map(evidence_of).collect();
         evidence.recipient_faults.clear();
@@ -75,7 +78,7 @@ impl World {
     pub(super) async fn follow_script(mut self, script: Script) {
         self.prepare(script);
         self.pass(3_000).await;
-        let observer = spawn_local(observe(self.scene.clone(), self.operator.clone(), self.onlooker));
+        let observer = spawn_local(observe(self.scene.clone(), self.operator.clone()));
 
         for &(second, event) in script.events {
             self.pass((WALL + second * 1_000).saturating_sub(self.scene.now())).await;
@@ -120,8 +123,8 @@ impl World {
             Event::BreakWrites(seconds) => {
                 self.impair(seconds, |node, until| node.writes_break_until = until)
             }
-            Event::DenyClaims(seconds) => {
-                self.impair(seconds, |node, until| node.failing_call = Some(("claim", until)))
+            Event::DenyWrites(seconds) => {
+                self.impair(seconds, |node, until| node.failing_call = Some(("write", until)))
             }
             Event::ClockAhead(seconds) => self.set_clock(0, seconds * 1_000),
         }
